@@ -47,6 +47,7 @@ nav:
       - docs/corrupt-logs.md
       - docs/lost-disks.md
       - docs/deleted-records.md
+      - docs/undo.md
   - Reference:
       - docs/cli.md
       - docs/settings.md

@@ -24,12 +24,14 @@ from broker.log.log_dir import LogDir, WrongDirectory, open_log_dir
 from broker.log.reserve import DiskReserve
 from broker.maintenance.deleted_records import DeletedRecords
 from broker.maintenance.disk_watchdog import DiskWatchdog
+from broker.maintenance.erasure_exchange import ErasureExchange
 from broker.maintenance.full_disk import FullDisk
 from broker.maintenance.log_maintenance import LogMaintenance
 from broker.maintenance.moved_logs import retire_moved_logs
 from broker.maintenance.notices import find_notices
 from broker.maintenance.repair.loop import LogRepair
 from broker.maintenance.repair.scrubber import Scrubber
+from broker.maintenance.segment_keeper import SegmentKeeper
 from broker.metadata.controller_link import ControllerLink
 from broker.metadata.failover import FailoverTracker
 from broker.metadata.link.addresses import ControllerAddresses
@@ -73,6 +75,7 @@ from cluster.diagnostics.metrics import Metric
 from cluster.ids import Endpoint
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import Listener
+from cluster.metadata.releases import V0_9
 from cluster.net.identity import CertificateExpiry
 from cluster.seams import Clock, Disk, Net, Rng, Spawner, Unreadable
 
@@ -358,6 +361,10 @@ class BrokerServer:
 
     def _assemble(self, logs: LogDir, deleted_records: DeletedRecords, identity: BrokerIdentity) -> None:
         config, clock = self._config, self._clock
+        segment_keeper = SegmentKeeper(logs.files, clock, self._deleted_segments_bytes_max)
+        erasures = ErasureExchange(
+            broker_id=config.node_id, files=logs.files, net=self._net, clock=clock, image=lambda: self.image
+        )
         flusher = Flusher(self._disk)
         group_commit = GroupCommit(flusher, clock, self._on_storage_error)
         followers = FollowerStreams(
@@ -543,6 +550,9 @@ class BrokerServer:
             ("metadata-comparison", redirects.compare_metadata(pings.is_current)),
             *repair.tasks(),
             ("deleted-records", deleted_records.run(lambda: maintenance.is_short_of_space)),
+            ("deleted-segments", segment_keeper.run()),
+            ("save-erasures", erasures.save()),
+            ("read-erasures", erasures.read_others()),
             ("moved-logs", retire_moved_logs(replicas, repair.copies, clock)),
             ("scrubber", scrubber.run()),
             ("full-disk", full_disk.run()),
@@ -585,6 +595,13 @@ class BrokerServer:
             return link.wait_offset(link.image.offset + 1, timeout_ms)
 
         return FailoverTracker(clock, link, next_change, partial(pings.wait_unless_current, next_change))
+
+    def _deleted_segments_bytes_max(self) -> int | None:
+        """Return None while the metadata is unknown, or a broker runs that does not tell of its erasures."""
+        image = None if self._replicas is None else self._replicas.image
+        if image is None or image.offset < 0 or not image.supports(V0_9.level):
+            return None
+        return self._live.integer("blumfeld.deleted.segments.bytes")
 
     def _dynamic_configs(self) -> Mapping[str, str]:
         """Return the dynamic configs of this broker."""

@@ -6,6 +6,7 @@ leaves either the old or the new content.
 
 import errno
 from collections.abc import Iterable
+from contextlib import closing, suppress
 from typing import Final
 
 from cluster.seams import Buffer, Disk, Unreadable
@@ -18,6 +19,9 @@ OUT_OF_DESCRIPTORS: Final = frozenset((errno.EMFILE, errno.ENFILE))
 FREE_BYTES_MIN: Final = 2**20
 #: The file in a log directory that holds disk space in reserve.
 RESERVE_FILE: Final = ".blumfeld-reserve"
+#: The directory in a log directory whose segments were deleted, and give way to any other use of the disk.
+DELETED_SEGMENTS: Final = "deleted-segments"
+SEGMENT_SUFFIX: Final = ".segment"
 #: A disk with more free space than this is never nearly full.
 _AMPLE_BYTES: Final = 5 * 2**30
 
@@ -27,7 +31,28 @@ TEMPORARY_SUFFIX: Final = ".tmp"
 
 def is_nearly_full(free_bytes: int, size_bytes: int) -> bool:
     """Return whether less than a tenth of a disk, and less than 5 GiB, is free."""
-    return free_bytes < min(size_bytes // 10, _AMPLE_BYTES)
+    return free_bytes < free_bytes_wanted(size_bytes)
+
+
+def free_bytes_wanted(size_bytes: int) -> int:
+    return min(size_bytes // 10, _AMPLE_BYTES)
+
+
+def free_deleted_segments(disk: Disk) -> bool:
+    """Remove all deleted segments, because their space is needed now. Return whether the directory exists. Blocks.
+
+    A broker normally removes them long before. Another thread or process may be doing the same.
+    """
+    try:
+        file_names = disk.listdir(DELETED_SEGMENTS)
+    except OSError:
+        return False
+    for path in [f"{DELETED_SEGMENTS}/{name}" for name in file_names if name.endswith(SEGMENT_SUFFIX)]:
+        # The file may still be open for a transfer to a slow client.
+        with suppress(OSError), closing(disk.open(path)) as file:
+            disk.unlink(path)
+            file.truncate(0)
+    return True
 
 
 def replace_file(disk: Disk, path: str, content: Buffer, *, durable: bool = True) -> None:

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Final, NamedTuple
 
+from broker.log.deletion.deleted_segments import DeletedSegments
 from broker.log.deletion.set_aside import SetAside
 from cluster.seams import Disk, File, Job, ResultT, WouldBlock
 from cluster.storage import FULL
@@ -44,7 +45,8 @@ class FileCache:
         self.left_behind: list[LeftBehind] = []
         #: The bytes appended to all logs, for the policy of writing them back.
         self.appended_bytes = 0
-        self.set_aside = SetAside(disk)
+        self.deleted_segments = DeletedSegments()
+        self.set_aside = SetAside(disk, lambda: self.deleted_segments.size_bytes)
         #: Called with a sentence about each deletion of records, and one about their copy if they needed one.
         self.on_deletion: Callable[[str, str], None] = lambda deletion, copy: None
 

@@ -29,12 +29,13 @@ from broker.log.checkpoints import (
     render_meta_properties,
 )
 from broker.log.config import LogConfig
+from broker.log.deletion.deleted_segments import move_segments
 from broker.log.files import FileCache, LeftBehind
 from broker.log.opening import importer
 from broker.log.opening.recovery import create_directory, create_files, empty_log, load_log
 from broker.log.opening.unlisted import has_log_files, is_blank
 from broker.log.partition_log import PartitionLog
-from broker.log.storage.removal import rename_present, unlink_present
+from broker.log.storage.removal import Renames, rename_present, unlink_present
 from broker.log.storage.scan import FileMissing
 from broker.log.storage.unsynced import FlushPlan
 from cluster.ids import ZERO_UUID, TopicPartition, Uuid
@@ -236,12 +237,17 @@ class LogDir:
         """Wait until nothing on the disk has the name of a log that is to be created. Raises WouldBlock."""
         self.files.settle_path(names.partition_directory(partition))
 
-    def delete_partition(self, partition: TopicPartition) -> str:
-        """Close the log, take it out of the catalog, and then have its directory renamed. Return the new name."""
+    def delete_partition(self, partition: TopicPartition, kept: Renames | None = None) -> str:
+        """Close the log, take it out of the catalog, and then have its directory renamed. Return the new name.
+
+        `kept` sets segments aside first.
+        """
         topic_id = self.logs[partition].topic_id
         candidates = (names.deleted_directory(partition, _following_id(topic_id, number)) for number in count())
         target = next(name for name in candidates if name not in self._deleted)
-        self._deleted[target] = self._take_out(partition, target, _delete_directory)
+        job = self._deleted[target] = self._take_out(partition, target, partial(_delete_directory, kept or []))
+        if kept:
+            job.on_done(self.files.deleted_segments.on_moved)
         return target
 
     def move_to_stray(self, partition: TopicPartition) -> str:
@@ -406,7 +412,8 @@ def _rename_directory(disk: Disk, source: str, target: str) -> None:
         raise LeftBehind(error.errno, f"{disk.full_path(source)} cannot be renamed: {error.strerror}") from error
 
 
-def _delete_directory(disk: Disk, source: str, target: str) -> None:
+def _delete_directory(kept: Renames, disk: Disk, source: str, target: str) -> None:
+    move_segments(disk, kept)
     try:
         _rename_directory(disk, source, target)
     except LeftBehind as error:

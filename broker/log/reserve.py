@@ -5,7 +5,7 @@ from contextlib import contextmanager
 from typing import Final
 
 from cluster.seams import Disk
-from cluster.storage import FREE_BYTES_MIN, RESERVE_FILE
+from cluster.storage import FREE_BYTES_MIN, RESERVE_FILE, free_deleted_segments
 
 #: The reserve is limited to the disk's size divided by this number.
 _DISK_FRACTION: Final = 8
@@ -29,6 +29,8 @@ class DiskReserve:
         if self._is_in_use or self.held_bytes == size:
             return True
         self.release()
+        if size and disk.free_bytes() < size + FREE_BYTES_MIN:
+            free_deleted_segments(disk)
         return not size or (disk.free_bytes() >= size + FREE_BYTES_MIN and disk.allocate(RESERVE_FILE, size))
 
     def release(self) -> bool:

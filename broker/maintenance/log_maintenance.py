@@ -219,7 +219,7 @@ class LogMaintenance:
         while True:
             await self._clock.sleep_ms(TICK_MS)
             try:
-                free_bytes = disk.free_bytes()
+                free_bytes = disk.free_bytes() + self._logs.files.deleted_segments.size_bytes
                 self.is_short_of_space = self._replicas.is_disk_full or is_nearly_full(free_bytes, disk.size_bytes())
                 self.compactor.on_space(free_bytes, is_short=self.is_short_of_space)
             except OSError as error:

@@ -1,4 +1,4 @@
-"""`blumfeld salvage`: commands for recovery after disk loss."""
+"""`blumfeld salvage`: commands for recovery after a wrong deletion or disk loss."""
 
 import sys
 from collections.abc import Iterator
@@ -35,9 +35,15 @@ def _reporting_errors() -> Iterator[None]:
 
 @click.group()
 def salvage() -> None:
-    """Inspect and recover a node's data after disks were lost.
+    """Undo a deletion, or recover a node's data after disks were lost.
 
-    DATA is the log.dir of a stopped node, such as lab/node-1/data. No log and no metadata is ever deleted.
+    \b
+    Retention or topic delete has removed records by mistake in the last day: write them into a new topic.
+      blumfeld salvage list
+      blumfeld salvage undo orders
+
+    For the other commands, DATA is the log.dir of a stopped node, such as lab/node-1/data. No log and no metadata is
+    ever deleted.
 
     \b
     Most controllers lost their disks, but one still has the metadata: stop all nodes and copy
@@ -57,6 +63,45 @@ def salvage() -> None:
 
     Only the records on this disk are salvaged. For those of tiered topics in the object store: blumfeld restore --help
     """
+
+
+@salvage.command("list")
+@click.argument("directories", type=DIRECTORY, nargs=-1, metavar="[DATA]...")
+@target_options
+def list_deleted(directories: tuple[Path, ...], target: Target) -> None:
+    """List the segments that retention or topic delete has set aside. The nodes may be running.
+
+    Without DATA, this reads the log directories of the running cluster that are on this machine. DATA is a log
+    directory, a copy of one, or a directory that contains several, such as that of blumfeld up.
+    """
+    from cli.failures import run
+    from cli.salvage import undo
+
+    with _reporting_errors():
+        run(undo.list_deleted(target, directories))
+
+
+@salvage.command()
+@click.argument("topic")
+@click.argument("directories", type=DIRECTORY, nargs=-1, metavar="[DATA]...")
+@click.option("--to", "new_topic", metavar="NAME", help="The new topic.  [default: TOPIC-restored]")
+@click.option("--id", "topic_id", default="", metavar="ID", help="The id from salvage list, if the name was reused.")
+@target_options
+def undo(topic: str, directories: tuple[Path, ...], new_topic: str | None, topic_id: str, target: Target) -> None:
+    """Write the committed records of TOPIC that salvage list shows into a new topic.
+
+    The records keep their partitions, offsets, keys, headers and timestamps, and the new topic has no retention. Run
+    the command again to resume it, or on another machine to add its partitions. It fails if it has left anything out.
+
+    \b
+      blumfeld salvage undo orders
+      blumfeld salvage undo orders --to orders      after the topic was deleted
+    """
+    from cli.failures import run
+    from cli.salvage import undo
+
+    with _reporting_errors():
+        run(undo.restore_deleted(target, directories, topic, topic_id, new_topic or f"{topic}-restored"))
 
 
 @salvage.command()

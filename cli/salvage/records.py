@@ -3,49 +3,21 @@
 Every run sends all batches. The leader compares those that it has, and appends the rest, so a run resumes another.
 """
 
-import asyncio
-from collections.abc import Collection, Iterable, Iterator
-from dataclasses import dataclass
+from collections.abc import Collection
 from pathlib import Path
-from typing import Final
 
 from cli.failures import CommandFailed, format_error
 from cli.options import Target
+from cli.salvage.sending import send_committed
 from cli.terminal import echo
-from client.admin.admin import ConfigResource, ResourceType
-from client.offsets import EARLIEST
 from client.wording import count
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Uuid
 from cluster.metadata.topic_names import INTERNAL_TOPICS
-from cluster.records.batch import parse_header
 from cluster.seams import Disk
-from node.salvage.committed import CommittedBatches
 from node.salvage.recovery import StoredLog, stored_logs
 from node.salvage.stray_log import open_stray
 from tools.backup.calls import BackupAdmin
-from tools.backup.folder import CHUNK_BYTES
-
-#: The survey of a log lets an interrupt through after this many batches.
-_STEP_BATCHES: Final = 256
-
-
-@dataclass(slots=True)
-class _Sent:
-    """What the leader has confirmed of one log."""
-
-    records: int = 0
-    size_bytes: int = 0
-    end_offset: int = 0
-    oldest_ms: int | None = None
-
-    def add(self, batch: bytearray) -> None:
-        header = parse_header(batch)
-        self.records += header.record_count
-        self.size_bytes += header.size
-        self.end_offset = header.next_offset
-        if header.latest_timestamp >= 0 and (self.oldest_ms is None or header.latest_timestamp < self.oldest_ms):
-            self.oldest_ms = header.latest_timestamp
 
 
 async def restore_records(target: Target, disk: Disk, topics: Collection[str]) -> None:
@@ -87,56 +59,21 @@ async def _topic_ids(admin: BackupAdmin, logs: list[StoredLog]) -> dict[str, Uui
 
 async def _restore_log(admin: BackupAdmin, disk: Disk, log: StoredLog, topic_id: Uuid) -> bool:
     """Restore one log, print the result, and return whether the partition has all of its records."""
-    key, sent = log.partition, _Sent()
+    key = log.partition
     with open_stray(Path(disk.full_path(log.directory)), key) as stray:
-        committed = CommittedBatches(stray)
-        for number, _ in enumerate(committed.survey()):
-            if not number % _STEP_BATCHES:
-                await asyncio.sleep(0)
-        for chunk in _chunks(committed.read()):
-            await admin.restore_batches(
-                key, topic_id, b"".join(chunk), previous_end_offset=sent.end_offset, log_start_offset=stray.start_offset
-            )
-            for batch in chunk:
-                sent.add(batch)
-    losses = list(_describe_losses(committed))
-    start_offset = (await admin.offsets_at([key], EARLIEST))[key].offset
-    if sent.records and start_offset > stray.start_offset:
-        losses.append(f"the offsets below {start_offset}, which the topic has deleted")
-    warnings = await _retention_warnings(admin, key.topic, sent)
+        records, losses, warnings, has_holes = await send_committed(admin, stray, key, topic_id)
     if not stray.has_entry:
         warnings.append(
             f"the directory has no intact record of the log's start and end, so offset {stray.start_offset} was taken "
             "as its start -> check the first and the last records"
         )
-    if committed.unavailable:
+    if has_holes:
         warnings.append("a key whose last value or tombstone was among the lost offsets has an earlier value")
     verdict = f"keep {log.directory}" if losses or warnings else f"{log.directory} can be removed"
-    echo(f"{key}: {count(sent.records, 'record')} restored; {verdict}")
+    echo(f"{key}: {count(records, 'record')} restored; {verdict}")
     for line in (*(f"left out: {loss}" for loss in losses), *(f"warning: {warning}" for warning in warnings)):
         echo(f"  {line}")
     return not losses
-
-
-def _chunks(batches: Iterable[bytearray]) -> Iterator[list[bytearray]]:
-    chunk: list[bytearray] = []
-    size = 0
-    for batch in batches:
-        if chunk and size + len(batch) > CHUNK_BYTES:
-            yield chunk
-            chunk, size = [], 0
-        chunk.append(batch)
-        size += len(batch)
-    if chunk:
-        yield chunk
-
-
-def _describe_losses(committed: CommittedBatches) -> Iterator[str]:
-    for first, following in committed.unavailable:
-        offsets = f"from {first} on" if following is None else f"{first} to {following - 1}"
-        yield f"the offsets {offsets}, which are corrupt or missing"
-    if committed.undecided:
-        yield f"{count(committed.undecided, 'record')} of transactions that were open, or whose outcome is lost"
 
 
 def _describe_refusal(error: KafkaError) -> str:
@@ -146,17 +83,3 @@ def _describe_refusal(error: KafkaError) -> str:
         "the partition already has records that differ from this log's, or has compacted them -> to restore this log, "
         "create the topic anew, and turn on producers and compaction afterwards"
     )
-
-
-async def _retention_warnings(admin: BackupAdmin, topic: str, sent: _Sent) -> list[str]:
-    resource = ConfigResource(ResourceType.TOPIC, topic)
-    entries = (await admin.describe_configs([resource]))[resource]
-    if isinstance(entries, KafkaError):
-        raise entries
-    config = {entry.name: entry.value or "" for entry in entries}
-    age_ms = 0 if sent.oldest_ms is None else admin.cluster.clock.wall_ms() - sent.oldest_ms
-    return [
-        f"{name}={config[name]} will delete restored records -> blumfeld topic alter {topic} --set {name}=-1"
-        for name, amount in (("retention.ms", age_ms), ("retention.bytes", sent.size_bytes))
-        if "delete" in config["cleanup.policy"] and 0 <= int(config[name]) < amount
-    ]

@@ -65,7 +65,7 @@ async def create(
 ) -> None:
     async with open_admin(target) as admin:
         cluster = await admin.describe_cluster()
-        replica_count = replication_factor or _default_replication_factor(cluster)
+        replica_count = replication_factor or default_replication_factor(cluster)
         partitions = partitions or await _default_partitions(admin, name, replica_count)
         topic = NewTopic(name=name, partitions=partitions, replication_factor=replica_count, configs=configs)
         try:
@@ -111,7 +111,7 @@ async def _default_partitions(admin: Admin, name: str, replica_count: int) -> in
     return max(planned.partitions, _DEFAULT_PARTITIONS_MIN)
 
 
-def _default_replication_factor(cluster: ClusterDescription) -> int:
+def default_replication_factor(cluster: ClusterDescription) -> int:
     """Return up to 3. Fenced brokers count too if enough others are running to satisfy min.insync.replicas=2."""
     running = len(cluster.brokers)
     return min(_REPLICATION_FACTOR, running + len(cluster.fenced) if running > 1 else running)

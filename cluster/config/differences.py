@@ -115,6 +115,7 @@ OWN_KEYS: Final[Mapping[str, str]] = {
         log.cleaner.max.compaction.lag.ms log.cleaner.min.cleanable.ratio blumfeld.deleted.records.bytes
         blumfeld.deleted.records.ms blumfeld.disk.reserve.bytes blumfeld.remote.storage.url
         blumfeld.remote.storage.access.key.id blumfeld.remote.storage.secret.access.key blumfeld.remote.copied.topics
+        blumfeld.deleted.segments.bytes
     """,
     "The key changes only how soon or how fast something happens. Clients retry what it refuses.": """
         socket.request.max.bytes max.connections max.connections.per.ip max.connections.per.ip.overrides

@@ -124,7 +124,9 @@ def run_controller(config: NodeConfig, wrap_net: NetWrapper | None, channel: Cha
         data_owner = check_owner(HostDisk(config.log_dir), cluster_id=config.cluster_id, node_id=config.node_id)
         spawner = TaskSpawner(_fail_stop)
         net, auth = _build_net("controller", config, spawner)
-        disk = HostDisk(os.path.join(config.log_dir, CONTROLLER_DIRECTORY), is_private=True)
+        disk = HostDisk(
+            os.path.join(config.log_dir, CONTROLLER_DIRECTORY), is_private=True, log_dir=HostDisk(config.log_dir)
+        )
         server = ControllerServer(
             config=config,
             net=net if wrap_net is None else wrap_net(net),

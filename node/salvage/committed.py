@@ -1,22 +1,37 @@
-"""Selects from a stray log what a read_committed consumer would get, as batches for another cluster.
+"""Selects from a stray or deleted log what a read_committed consumer would get, as batches for another cluster.
 
 The batches keep their offsets and lose their producers. That cluster may have given the same ids to other producers,
 whose writes would be dropped as duplicates. Aborted batches and markers therefore become gaps.
 """
 
 from bisect import bisect_left
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
+from typing import Protocol
 
 from broker.log.storage.steps import Batch
 from cluster.records import batch
 from cluster.records.record import ControlType, assemble, read_end_txn_marker, trim_batch
-from node.salvage.stray_log import StrayLog, Unavailable
+from node.salvage.stray_log import Unavailable
+
+
+class SalvagedLog(Protocol):
+    start_offset: int
+
+    def read(self) -> Iterator[Batch | Unavailable]: ...
+
+    def is_committed(self, producer_id: int, offset: int) -> bool | None:
+        """Return the outcome of the transaction at `offset`, whose marker may be unavailable, if that is known."""
+        ...
+
+    def later_outcomes(self, producer_ids: Collection[int]) -> dict[int, bool]:
+        """Return whether the transactions that are open at the end of `read` were committed, as far as is known."""
+        ...
 
 
 class CommittedBatches:
     """Call `survey` first."""
 
-    def __init__(self, log: StrayLog) -> None:
+    def __init__(self, log: SalvagedLog) -> None:
         self._log = log
         #: By producer id, the offset of the last batch of each transaction, and whether it is known to be committed.
         self._outcomes: dict[int, list[tuple[int, bool]]] = {}
@@ -34,8 +49,9 @@ class CommittedBatches:
             elif item.header.is_transactional and item.header.record_count:
                 self._add_transactional(item)
             yield
+        outcomes = self._log.later_outcomes(self._open.keys())
         for producer_id in list(self._open):
-            self._end(producer_id, None)
+            self._end(producer_id, outcomes.get(producer_id))
 
     def read(self) -> Iterator[bytearray]:
         start_offset = self._log.start_offset
@@ -54,6 +70,8 @@ class CommittedBatches:
         # The lost offsets may have held the marker of any open transaction.
         for producer_id, (offset, _) in list(self._open.items()):
             self._end(producer_id, self._log.is_committed(producer_id, offset))
+        if lost.first_offset == lost.next_offset:
+            return
         if self.unavailable and self.unavailable[-1].next_offset == lost.first_offset:
             lost = self.unavailable.pop()._replace(next_offset=lost.next_offset)
         self.unavailable.append(lost)

@@ -44,6 +44,13 @@ class ScratchDisk(HostDisk):
         return run_now(work)
 
 
+class ReadOnlyDisk(ScratchDisk):
+    """A `Disk` for reading a directory that a running broker, or another user, owns."""
+
+    def open(self, path: str, *, create: bool = False) -> HostFile:
+        return self.open_original(self.full_path(path))
+
+
 @contextmanager
 def scratch_copy(source: Path, directory: str) -> Iterator[ScratchDisk]:
     """Yield a disk whose `directory` has the files of `source`."""

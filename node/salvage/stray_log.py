@@ -1,7 +1,7 @@
 """Reads a log that was set aside, with the broker's recovery and checks. Its files never change. All calls block."""
 
 import os
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
@@ -80,6 +80,10 @@ class StrayLog:
         producer = log.producers.entries.get(producer_id)
         is_open = producer is not None and 0 <= producer.txn_first_offset <= offset
         return True if log.knows_producers and not is_open else None
+
+    def later_outcomes(self, producer_ids: Collection[int]) -> dict[int, bool]:
+        """Nothing follows a stray log."""
+        return {}
 
     def _recovered(self) -> Iterator[Batch | Unavailable]:
         for segment in self._log.segments:

@@ -9,7 +9,7 @@ from testkit.local.free_ports import free_ports
 from tests.e2e.test_testing_page import run
 
 DOCS = Path(__file__).parents[2] / "docs"
-NAMES = ("operations", "no-leader", "disk-problems", "corrupt-logs", "lost-disks", "backup", "deleted-records")
+NAMES = ("operations", "no-leader", "disk-problems", "corrupt-logs", "lost-disks", "backup", "deleted-records", "undo")
 PAGES = "".join((DOCS / f"{name}.md").read_text() for name in NAMES)
 
 
@@ -33,6 +33,7 @@ def run_section(directory, heading):
         ("Automatic balancing", "broker 4 has been out of service for 5 s"),
         ("Rehearse an unclean election", "all from offset 2 on: broker 4 is down"),
         ("Records that are set aside", "one\ntwo\n"),
+        ("Getting records back", "one\ntwo\n"),
         ("A full disk", "clicks/0 now has the log start offset 0"),
         ("Rehearse a corrupt log", "one\nthree\n"),
         ("A backup and its restore", "order 1\norder 2\n"),

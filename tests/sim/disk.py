@@ -16,6 +16,7 @@ from enum import Enum, auto
 from typing import Any, Final
 
 from cluster.seams import Buffer, Unreadable, WouldBlock
+from cluster.storage import free_deleted_segments
 from tests.sim.loop import Process, ProcessExit
 
 SECTOR: Final = 512
@@ -458,7 +459,8 @@ class SimFile:
         self._disk.on_change()
         data = b"".join(buffers)
         medium = self._disk.medium
-        if offset + len(data) - len(inode.content) > medium.free_bytes():
+        growth = offset + len(data) - len(inode.content)
+        if growth > medium.free_bytes() and not (free_deleted_segments(self._disk) and growth <= medium.free_bytes()):
             fits = medium.partial(len(data)) if medium.health.full else medium.free_bytes()
             if fits:
                 inode.change(offset, data[:fits])
@@ -696,6 +698,9 @@ class SimDisk:
 
     def has_capacity(self, size: int) -> bool:
         return size <= self.free_bytes()
+
+    def inodes(self) -> tuple[int, int]:
+        return 0, 0
 
     def size_bytes(self) -> int:
         return self.medium.health.capacity or LARGE_DISK

@@ -11,10 +11,11 @@ from typing import NamedTuple
 from broker.log import names
 from broker.log.catalog.catalog import Catalog
 from broker.log.catalog.entry import LogEntry
+from broker.log.deletion.deleted_segments import move_segments
 from broker.log.files import FileCache
 from broker.log.storage.removal import Renames, rename_present
 from broker.log.storage.segment import Segment
-from cluster.seams import Job
+from cluster.seams import Disk, Job
 
 #: The generation of a log, the base offset of its active segment, its recovery point, and whether it has a committed
 #: record. The entry is put again whenever one of these changes.
@@ -58,9 +59,14 @@ class Listing:
         entry = self.catalog.get(self._directory)
         return entry is None or entry.high_watermark == high_watermark
 
-    def commit(self, renames: Renames) -> Job[None]:
-        """Write the entry beside the loop, and then rename files. Any use of their paths waits for that."""
-        job = self.catalog.commit(partial(rename_present, self._files.disk, renames))
+    def commit(self, renames: Renames, kept: Renames | None = None) -> Job[None]:
+        """Write the entry beside the loop, and then rename files. Any use of their paths waits for that.
+
+        `kept` sets some of these files aside instead, as far as that works.
+        """
+        job = self.catalog.commit(partial(_rename, self._files.disk, kept or [], renames))
+        if kept:
+            job.on_done(self._files.deleted_segments.on_moved)
         self._removed += [(target, job) for _, target in renames if target.endswith(names.DELETED_SUFFIX)]
         return self._files.track(self._directory, [path for pair in renames for path in pair], job)
 
@@ -95,3 +101,8 @@ class Listing:
             due.append(path)
         del self._removed[: len(due)]
         return due
+
+
+def _rename(disk: Disk, kept: Renames, renames: Renames) -> None:
+    move_segments(disk, kept)
+    rename_present(disk, renames)

@@ -1,8 +1,9 @@
 """Deletes records. No other module may call the methods of a log that do so; `tests/test_tidy.py` checks that.
 
 Each function checks the condition of its reason, sets aside the records that nobody has asked to delete and that may
-have no other copy, changes the log, and reports that to `FileCache.on_deletion`. All raise OSError. Unless a
-function says that it blocks, it raises WouldBlock instead of waiting, and no record has changed then.
+have no other copy, changes the log, and reports that to `FileCache.on_deletion`. The segments that retention or the
+deletion of a topic removes are set aside too (`deleted_segments.py`). All functions raise OSError. Unless a function
+says that it blocks, it raises WouldBlock instead of waiting, and no record has changed then.
 """
 
 from collections.abc import Sequence
@@ -18,14 +19,14 @@ from broker.log.files import FileCache, waiting
 from broker.log.integrity import size_if_present
 from broker.log.partition_log import PartitionLog
 from broker.log.producers.state import ProducerStates
-from broker.log.storage.removal import removal_of
+from broker.log.storage.removal import Renames, removal_of
 from broker.log.storage.segment import Segment
-from cluster.ids import TopicPartition
+from cluster.ids import TopicIdPartition, TopicPartition
 from cluster.seams import Job
 
 
 class _LogDirectory(Protocol):
-    def delete_partition(self, partition: TopicPartition) -> str: ...
+    def delete_partition(self, partition: TopicPartition, kept: Renames) -> str: ...
 
 
 def before(log: PartitionLog, offset: int, reason: reasons.StartReason) -> bool:
@@ -39,8 +40,21 @@ def before(log: PartitionLog, offset: int, reason: reasons.StartReason) -> bool:
     _require(reason.allows(log, offset), f"{log} must not start at {offset}: {reason.text}")
     copy = waiting(partial(_set_aside, log, offsets)) if isinstance(reason, reasons.ImportedStart) else ""
     log.increment_log_start_offset(offset)
+    match reason:
+        case reasons.Expired():
+            pass
+        case reasons.DeletedByLeader(is_tiered=False) | reasons.FinalOnFollower():
+            # Only the erasures of the other brokers tell whether retention or a client has deleted the records.
+            log.files.deleted_segments.erasures.may_be_outdated = True
+        case _:
+            log.undo_start_offset = offset
     _report(log, offsets, reason.text, copy)
     return True
+
+
+def for_good(log: PartitionLog, offset: int) -> None:
+    """Have all brokers remove what they have set aside below `offset`, where a client has deleted the records."""
+    log.files.deleted_segments.erasures.add(TopicIdPartition(log.topic_id, log.partition.partition), offset)
 
 
 def from_offset(log: PartitionLog, offset: int, reason: reasons.TruncationReason) -> None:
@@ -140,7 +154,9 @@ def prepare_removal(log: PartitionLog) -> None:
 
 def whole_log(logs: _LogDirectory, log: PartitionLog, reason: reasons.NoLongerReplica) -> None:
     _require(reason.allows(log), f"{log} must not be deleted")
-    logs.delete_partition(log.partition)
+    is_topic_deleted = reason.topic_id in reason.image.removed_topic_ids
+    kept = log.renames_to_keep(log.segments, "deletion", reason.partition_count) if is_topic_deleted else []
+    logs.delete_partition(log.partition, kept)
     _report_subject(log.files, log.partition, "the log and its directory", reason.text, "")
 
 

@@ -46,6 +46,8 @@ class DeletedByLeader:
     text = "the leader has deleted them"
     #: The epoch of the leader that has sent its log start offset.
     leader_epoch: int
+    #: The leader of a tiered partition may only have evicted the records.
+    is_tiered: bool = False
 
     def allows(self, log: PartitionLog, offset: int) -> bool:
         return log.latest_epoch <= self.leader_epoch and offset <= log.log_end_offset
@@ -252,6 +254,8 @@ class NoLongerReplica:
     image: MetadataImage
     topic_id: Uuid
     broker_id: int
+    #: The number of partitions that the topic had, or 0 if that is unknown.
+    partition_count: int = 0
 
     def allows(self, log: PartitionLog) -> bool:
         if self.topic_id in self.image.removed_topic_ids or not log.log_end_offset:

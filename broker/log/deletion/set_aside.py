@@ -50,10 +50,14 @@ class Piece(NamedTuple):
 
 
 class SetAside:
-    """The copies of one log directory. None is made until the broker has set `bytes_max` and `wall_ms`."""
+    """The copies of one log directory. None is made until the broker has set `bytes_max` and `wall_ms`.
 
-    def __init__(self, disk: Disk) -> None:
+    `spare_bytes` returns the size of the files that give way to these copies.
+    """
+
+    def __init__(self, disk: Disk, spare_bytes: Callable[[], int] = int) -> None:
         self._disk = disk
+        self._spare_bytes = spare_bytes
         self.bytes_max = 0
         self.wall_ms: Callable[[], int] = lambda: 0
         #: Whether there may be files that `DeletedRecords` has not seen.
@@ -72,7 +76,7 @@ class SetAside:
         copied, result = self._copies.get(partition, (None, ""))
         if copied != (version, pieces):
             targets = [AsideFile(self._unused_ms(), partition, each.first_offset).path for each in pieces]
-            work = partial(_copy_all, self._disk, pieces, targets, self.bytes_max, sync=sync)
+            work = partial(_copy_all, self._disk, pieces, targets, self.bytes_max, self._spare_bytes(), sync=sync)
             if not self.bytes_max or (not sync and sum(each.size for each in pieces) <= CHUNK_BYTES):
                 result = work()
                 self._on_copied()
@@ -97,14 +101,16 @@ class SetAside:
         self._copies.pop(partition, None)
 
 
-def _copy_all(disk: Disk, pieces: Sequence[Piece], targets: Sequence[str], bytes_max: int, *, sync: bool) -> str:
+def _copy_all(
+    disk: Disk, pieces: Sequence[Piece], targets: Sequence[str], bytes_max: int, spare_bytes: int, *, sync: bool
+) -> str:
     size, total, written = 0, sum(each.size for each in pieces), []
     obstacle = "blumfeld.deleted.records.bytes is reached"
     try:
         for piece, target in zip(pieces, targets, strict=True):
             if (wanted := min(piece.size, bytes_max - size)) <= 0:
                 break
-            if is_nearly_full(disk.free_bytes() - wanted, disk.size_bytes()):
+            if is_nearly_full(disk.free_bytes() + spare_bytes - wanted, disk.size_bytes()):
                 obstacle = "the disk is nearly full"
                 break
             _copy(disk, piece._replace(size=wanted), target, sync=sync)

@@ -1,0 +1,136 @@
+"""Sets aside the segments that retention or the deletion of a topic removes, so that a mistake can be undone.
+
+A segment's log file is renamed into one directory, and its new name says all that is known of it. Nothing is written,
+so a crash leaves no half-made entry. A rename that fails never prevents the deletion.
+"""
+
+import re
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from typing import Final, Literal, NamedTuple, cast
+
+from broker.log import names
+from broker.log.deletion.erasures import Erasures
+from broker.log.storage.removal import Renames
+from cluster.ids import TopicIdPartition, TopicPartition, Uuid
+from cluster.seams import Disk
+from cluster.storage import DELETED_SEGMENTS, SEGMENT_SUFFIX, read_optional_file
+
+Cause = Literal["retention", "deletion"]
+
+RUNNING_TIME_FILE: Final = f"{DELETED_SEGMENTS}/running-ms"
+_NAME: Final = re.compile(
+    r"([a-zA-Z0-9._-]+)-([0-9]+)\.([0-9a-f]{32})\.(retention|deletion)\.([0-9]+(?:-[0-9]+){6})" + SEGMENT_SUFFIX
+)
+
+
+class DeletedSegment(NamedTuple):
+    """The parts of a file's name. A very long topic name is truncated."""
+
+    partition: TopicPartition
+    topic_id: Uuid
+    cause: Cause
+    #: The broker's running time and wall time at the deletion. The wall time is only shown.
+    running_ms: int
+    wall_ms: int
+    #: The number of partitions that the topic had, or 0 if that is unknown.
+    partition_count: int
+    #: The file has the offsets from `base_offset` to `next_offset`. Those below `first_offset` are deleted for good,
+    #: and those from `committed_offset` on were not known to be committed.
+    base_offset: int
+    first_offset: int
+    committed_offset: int
+    next_offset: int
+
+    @property
+    def key(self) -> TopicIdPartition:
+        return TopicIdPartition(self.topic_id, self.partition.partition)
+
+    @property
+    def path(self) -> str:
+        numbers = "-".join(map(str, self[3:]))
+        suffix = f"-{self.partition.partition}.{self.topic_id.hex()}.{self.cause}.{numbers}{SEGMENT_SUFFIX}"
+        return f"{DELETED_SEGMENTS}/{self.partition.topic[: names.DIRECTORY_NAME_MAX - len(suffix)]}{suffix}"
+
+    def starting_at(self, offset: int) -> "DeletedSegment | None":
+        """Return what remains once the records below `offset` are deleted for good."""
+        if offset >= self.next_offset:
+            return None
+        return self._replace(
+            first_offset=max(self.first_offset, offset), committed_offset=max(self.committed_offset, offset)
+        )
+
+
+def parse_name(name: str) -> DeletedSegment | None:
+    if (match := _NAME.fullmatch(name)) is None:
+        return None
+    partition, topic_id = TopicPartition(match[1], int(match[2])), Uuid(bytes.fromhex(match[3]))
+    return DeletedSegment(partition, topic_id, cast(Cause, match[4]), *map(int, match[5].split("-")))
+
+
+def list_segments(disk: Disk) -> dict[DeletedSegment, int]:
+    """Return the size of each segment that is set aside. Blocks."""
+    sizes = {}
+    for each in filter(None, map(parse_name, disk.listdir(DELETED_SEGMENTS) if disk.is_dir(DELETED_SEGMENTS) else ())):
+        with suppress(FileNotFoundError):
+            sizes[each] = disk.file_size(each.path)
+    return sizes
+
+
+def read_running_ms(disk: Disk, segments: Iterable[DeletedSegment]) -> int:
+    """Return the running time that is known to have passed. Blocks."""
+    saved = read_optional_file(disk, RUNNING_TIME_FILE, 19) or b""
+    return max([int(saved) if saved.isdigit() else 0, *(each.running_ms for each in segments)])
+
+
+class Origin(NamedTuple):
+    """A log whose segments are being deleted."""
+
+    partition: TopicPartition
+    topic_id: Uuid
+    #: The offsets that may be recovered: they are committed, and no client has asked to delete them.
+    offsets: range
+    cause: Cause
+    partition_count: int = 0
+
+
+class DeletedSegments:
+    """The segments of one log directory. None is set aside until the broker has set `is_enabled`."""
+
+    def __init__(self) -> None:
+        self.is_enabled: Callable[[], bool] = lambda: False
+        self.wall_ms: Callable[[], int] = lambda: 0
+        #: Advances only while a broker runs on this directory.
+        self.running_ms = 0
+        #: The total size of the files, which counts as free space.
+        self.size_bytes = 0
+        #: Whether there are files that `SegmentKeeper` has not seen.
+        self.has_new_files = False
+        self.erasures = Erasures()
+
+    def renames(self, origin: Origin, segments: Iterable[range]) -> Renames:
+        """Return how to set aside the segments with these offsets."""
+        if not self.is_enabled():
+            return []
+        renames: Renames = []
+        stamp = (origin.partition, origin.topic_id, origin.cause, self.running_ms, max(self.wall_ms(), 0))
+        for offsets in segments:
+            base, end = offsets.start, offsets.stop
+            whole = DeletedSegment(
+                *stamp, origin.partition_count, base, base, min(max(origin.offsets.stop, base), end), end
+            )
+            if kept := whole.starting_at(max(origin.offsets.start, self.erasures.offset_of(whole.key))):
+                source = f"{names.partition_directory(origin.partition)}/{names.segment_file(base, names.LOG_SUFFIX)}"
+                renames.append((source, kept.path))
+        return renames
+
+    def on_moved(self) -> None:
+        self.has_new_files = True
+
+
+def move_segments(disk: Disk, renames: Renames) -> None:
+    """Set segments aside, once the catalog no longer lists them. Blocks."""
+    for source, target in renames:
+        with suppress(OSError):
+            disk.mkdir(DELETED_SEGMENTS)
+            disk.rename(source, target)

@@ -1,0 +1,90 @@
+"""Saves this broker's `Erasures`, serves them to the other brokers, and reads theirs while that matters."""
+
+import asyncio
+import logging
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from google.protobuf.message import DecodeError
+
+from broker.log.deletion.erasures import FILE, FILE_BYTES_MAX, Erasure, parse_erasures, render_erasures
+from broker.log.files import FileCache
+from cluster.ids import TopicIdPartition, Uuid
+from cluster.metadata.image import BrokerImage, MetadataImage
+from cluster.rpc.broker_pb2 import ReadErasuresRequest, ReadErasuresResponse
+from cluster.seams import Clock, Disk, Net, Unavailable
+from cluster.storage import read_optional_file, replace_file
+from cluster.tasks.wakeup import Wakeup
+
+log = logging.getLogger(__name__)
+
+READ_ERASURES: Final = "broker.Broker/ReadErasures"
+INTERVAL_MS: Final = 1000
+TIMEOUT_MS: Final = 2000
+#: The shortest pause between two writes of the file.
+PAUSE_MS: Final = 100
+
+
+class ErasureExchange:
+    """The constructor blocks."""
+
+    def __init__(
+        self, *, broker_id: int, files: FileCache, net: Net, clock: Clock, image: Callable[[], MetadataImage]
+    ) -> None:
+        self._broker_id = broker_id
+        self._disk = files.disk
+        self._segments = files.deleted_segments
+        self._erasures = erasures = files.deleted_segments.erasures
+        self._net = net
+        self._clock = clock
+        self._image = image
+        #: For each other broker, the process that has responded last, and its sequence number.
+        self._read: dict[int, tuple[Uuid, int]] = {}
+        for key, offset in parse_erasures(read_optional_file(self._disk, FILE, FILE_BYTES_MAX) or b""):
+            erasures.add(key, offset)
+        self._changed = Wakeup()
+        erasures.on_change = self._changed.set
+        net.serve_call(READ_ERASURES, self._serve)
+
+    async def save(self) -> None:
+        disk, has_failed = self._disk, False
+        while True:
+            await (self._clock.sleep_ms(INTERVAL_MS) if has_failed else self._changed.wait())
+            try:
+                await disk.start(partial(_save, disk, self._erasures.after(0))).wait()
+                has_failed = False
+            except OSError as error:
+                log.log(logging.DEBUG if has_failed else logging.WARNING, "%s is not written yet: %s", FILE, error)
+                has_failed = True
+            await self._clock.sleep_ms(PAUSE_MS)
+
+    async def read_others(self) -> None:
+        while True:
+            await self._clock.sleep_ms(INTERVAL_MS)
+            if self._segments.size_bytes or self._segments.has_new_files or self._erasures.may_be_outdated:
+                self._erasures.may_be_outdated = False
+                others = [each for each in self._image().brokers.values() if each.broker_id != self._broker_id]
+                await asyncio.gather(*(self._ask(each) for each in others if not each.fenced))
+
+    async def _ask(self, broker: BrokerImage) -> None:
+        incarnation_id, sequence = self._read.get(broker.broker_id, (None, 0))
+        request = ReadErasuresRequest(after_sequence=sequence if incarnation_id == broker.incarnation_id else 0)
+        with suppress(Unavailable, DecodeError):
+            encoded = await self._net.call(broker.node_endpoint, READ_ERASURES, request.SerializeToString(), TIMEOUT_MS)
+            response = ReadErasuresResponse.FromString(encoded)
+            for each in response.erasures:
+                if len(each.topic_id) == 16:
+                    self._erasures.add(TopicIdPartition(Uuid(each.topic_id), each.partition), each.offset)
+            self._read[broker.broker_id] = broker.incarnation_id, response.sequence
+
+    async def _serve(self, caller: str, encoded: bytes) -> bytes:
+        response = ReadErasuresResponse(sequence=self._erasures.sequence)
+        for key, offset in self._erasures.after(ReadErasuresRequest.FromString(encoded).after_sequence):
+            response.erasures.add(topic_id=key.topic_id, partition=key.partition, offset=offset)
+        return response.SerializeToString()
+
+
+def _save(disk: Disk, erasures: list[Erasure]) -> None:
+    replace_file(disk, FILE, render_erasures(erasures))

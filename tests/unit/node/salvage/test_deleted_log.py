@@ -1,0 +1,116 @@
+"""The segments that replicas have set aside are read as one log, of which only committed records are recovered."""
+
+import random
+from dataclasses import replace
+
+import pytest
+
+from cluster.records.batch import stamp
+from cluster.records.record import ControlType
+from cluster.storage import DELETED_SEGMENTS
+from node.salvage.deleted_log import find_log_directories
+from node.salvage.stray_log import Unavailable
+from tests.fakes.virtual_loop import run
+from tests.unit.broker.log.logs import SMALL, Broker, idempotent, marker, plain
+from tests.unit.broker.log.test_deleted_segments import VALUES, delete_topic, keep, recovered
+
+
+def replica(root, batches, segment_bytes, then=delete_topic):
+    """Write (offset, leader epoch, batch) to a log, and let `then` delete from it."""
+
+    async def scene():
+        broker = Broker(root, replace(SMALL, segment_bytes=segment_bytes, retention_ms=1000))
+        keep(broker)
+        for offset, epoch, batch in batches:
+            stamp(batch, offset, epoch)
+            broker.log.append_as_follower(batch)
+        broker.log.on_high_watermark(broker.log.log_end_offset)
+        then(broker)
+        broker.directory.files.settle_all()
+
+    run(scene)
+    return root
+
+
+def expire_up_to(*offsets):
+    def expire(broker):
+        for offset in offsets:
+            broker.directory.files.deleted_segments.running_ms += 1
+            broker.log.increment_log_start_offset(offset)
+            broker.log.delete_all_below_start()
+
+    return expire
+
+
+def files(root):
+    return sorted((root / DELETED_SEGMENTS).glob("*.segment"), key=lambda each: int(each.name.split("-")[-4]))
+
+
+def plain_batches(offsets, epoch=1):
+    return [(offset, epoch, plain(VALUES[offset])) for offset in offsets]
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_replicas_with_other_segments_yield_what_a_consumer_of_committed_records_got(tmp_path, seed):
+    rng, batches, pending, sequences, visible = random.Random(seed), [], {}, dict.fromkeys(range(3), 0), set()
+    for offset in range(60):
+        producer = rng.randrange(4)
+        if producer == 3:
+            batch = plain(b"%d" % offset)
+            visible.add(offset)
+        elif producer in pending and rng.random() < 0.4:
+            kind = rng.choice([ControlType.COMMIT, ControlType.ABORT])
+            batch, offsets = marker(producer, kind), pending.pop(producer)
+            visible.update(offsets if kind is ControlType.COMMIT else ())
+        else:
+            batch = idempotent(producer, sequences[producer], b"%d" % offset, transactional=True)
+            sequences[producer] += 1
+            pending.setdefault(producer, []).append(offset)
+        batches.append((offset, 1, batch))
+    then = expire_up_to(rng.randrange(20, 50)) if seed % 2 else delete_topic
+    roots = [replica(tmp_path / str(size), batches, size, then) for size in (300, 500, 700)]
+    end_offset = max(int(files(root)[-1].stem.rpartition("-")[2]) for root in roots)
+    values, committed = recovered(*roots)
+    assert values == [b"%d" % offset for offset in sorted(visible) if offset < end_offset]
+    assert committed.undecided == sum(offset < end_offset for each in pending.values() for offset in each)
+    assert committed.unavailable == []
+
+
+def test_another_replica_stands_in_for_corrupt_and_missing_bytes(tmp_path):
+    first, second = (replica(tmp_path / str(size), plain_batches(range(30)), size) for size in (400, 800))
+    for root, value in ((first, VALUES[2]), (first, VALUES[22]), (second, VALUES[22]), (second, VALUES[29])):
+        for file in files(root):
+            file.write_bytes(file.read_bytes().replace(value, b"x" * len(value)))
+    files(first)[2].unlink()
+    values, committed = recovered(first, second)
+    assert (values, committed.unavailable) == (VALUES[:22] + VALUES[23:], [Unavailable(22, 23)])
+    assert recovered(first)[1].unavailable == [Unavailable(2, 3), Unavailable(10, 15), Unavailable(22, 23)]
+
+
+def test_the_gaps_of_compaction_are_no_loss(tmp_path):
+    values, committed = recovered(replica(tmp_path, plain_batches([0, 3, 4, 9, 20, 21, 29]), 200))
+    assert (values, committed.unavailable) == ([VALUES[each] for each in (0, 3, 4, 9, 20, 21, 29)], [])
+
+
+def test_a_replica_that_has_missed_an_unclean_election_adds_none_of_its_diverged_records(tmp_path):
+    diverged = replica(tmp_path / "1", plain_batches(range(10)), 400)
+    elected = replica(tmp_path / "2", [*plain_batches(range(4)), (4, 2, plain(b"new"))], 400)
+    assert recovered(diverged, elected)[0] == [*VALUES[:4], b"new"]
+
+
+@pytest.mark.parametrize("ends", [[2], [2, 4]], ids=["living", "set aside"])
+def test_a_marker_that_compaction_has_removed_is_not_replaced_by_the_next_one(tmp_path, ends):
+    batches = [
+        (0, 1, idempotent(0, 0, b"aborted", transactional=True)),
+        (2, 1, idempotent(0, 1, b"committed", transactional=True)),
+        (3, 1, marker(0, ControlType.COMMIT)),
+    ]
+    values, committed = recovered(replica(tmp_path, batches, 100, expire_up_to(*ends)))
+    assert (b"aborted" in values, committed.undecided) == (False, 1)
+
+
+def test_log_directories_are_found_in_a_local_cluster_and_as_bare_copies(tmp_path):
+    data, copy = tmp_path / "lab" / "node-1" / "data", tmp_path / "copy"
+    replica(data, plain_batches(range(3)), 400)
+    (copy / DELETED_SEGMENTS).mkdir(parents=True)
+    assert find_log_directories([tmp_path / "lab", data, copy / DELETED_SEGMENTS]) == [copy, data]
