@@ -49,8 +49,8 @@ class AdminCalls:
 
     def _track(self, topics: Iterable[str]) -> None:
         """Let one metadata request fetch all these topics. Otherwise each would cause a request for all before it."""
-        known = self._cluster.metadata
-        self._cluster.track({*known.topics, *known.errors, *topics})
+        for topic in set(topics):
+            self._cluster.use(topic)
 
     def _request_timeout_ms(self, deadline: Deadline) -> int:
         return deadline.cap(self._cluster.config.request_timeout_ms)

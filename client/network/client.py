@@ -27,6 +27,7 @@ from client.network.metadata import Broker, ClusterDescription, MetadataCache, T
 from client.network.problem_log import ProblemLog
 from client.network.retry import STALE_METADATA, TRANSIENT, TRANSIENT_OR_UNKNOWN_TOPIC, Backoff, Deadline
 from client.network.stalls import StallWatch
+from client.network.topics_in_use import TopicsInUse
 from cluster.errors import ErrorCode, KafkaError
 from cluster.former_names import add_former_names
 from cluster.host.steady_clock import SteadyClock
@@ -65,8 +66,8 @@ class Channel(Enum):
 class Cluster:
     """One client's connections and cached metadata. Use it from one event loop, and close it when done.
 
-    With `auto_create`, a metadata request for a tracked topic creates the topic if the brokers allow that. Raises
-    ConfigError for unusable certificates or credentials.
+    With `auto_create`, a refresh creates the missing topics that are tracked, looked up or written, if the brokers
+    allow that. Raises ConfigError for unusable certificates or credentials.
     """
 
     def __init__(
@@ -102,7 +103,7 @@ class Cluster:
         #: The timeout of each pending connection attempt, kept so that the attempt can be ended early.
         self._open_timeouts: dict[tuple[Endpoint, Channel], asyncio.Timeout] = {}
         self._stalls = StallWatch(self.clock, self._pending_operations, self._disconnect_fenced)
-        self._topics: set[str] = set()
+        self.topics_in_use = TopicsInUse(config.metadata_max_idle_ms)
         self._stale = True
         self._refreshed_ms = 0
         self._refresh_requested = asyncio.Event()
@@ -313,9 +314,13 @@ class Cluster:
         self._listeners.append(listener)
 
     def track(self, topics: Iterable[str]) -> None:
-        """Replace the set of topics that metadata refreshes include."""
-        self._topics = set(topics)
-        self.metadata.forget_topics(self._topics)
+        """Replace the set of topics that metadata refreshes include. These topics do not expire."""
+        self.topics_in_use.track(topics)
+        self.metadata.forget_topics(self.topics_in_use.needed())
+
+    def use(self, topic: str) -> None:
+        """Include a topic in the metadata refreshes of the next metadata.max.idle.ms."""
+        self.topics_in_use.use(topic, self.clock.now_ms())
 
     def request_refresh(self) -> None:
         """Schedule a background metadata refresh. Calls made close together share one refresh."""
@@ -329,10 +334,17 @@ class Cluster:
             self._refresher = asyncio.get_running_loop().create_task(self._refresh_forever(), name="metadata refresher")
 
     async def refresh(self, deadline: Deadline) -> None:
-        """Refresh the brokers and all tracked topics now, without retries. Raises ClientError."""
-        names = sorted(self._topics)
-        response = await self._request_metadata(names, deadline, allow_auto_topic_creation=self._auto_create)
+        """Refresh the brokers and all topics in use now, without retries. Raises ClientError."""
+        names = self.topics_in_use.expire(self.clock.now_ms())
+        self.metadata.forget_topics(names)
+        # A request allows creation for all of its topics, and a deleted topic that nobody needs must stay deleted.
+        creates_all = self._auto_create and names <= self.topics_in_use.needed()
+        response = await self._request_metadata(sorted(names), deadline, allow_auto_topic_creation=creates_all)
         self.metadata.apply(response)
+        if self._auto_create and not creates_all:
+            errors, needed = self.metadata.errors, self.topics_in_use.needed()
+            if missing := sorted(each for each in needed if errors.get(each) == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION):
+                self.metadata.apply(await self._request_metadata(missing, deadline, allow_auto_topic_creation=True))
         self._stale = False
         self._refreshed_ms = self.clock.now_ms()
         self._notify()
@@ -343,11 +355,12 @@ class Cluster:
             await self.refresh(deadline)
 
     async def topic(self, name: str, deadline: Deadline) -> TopicMetadata:
-        """Track a topic and return its metadata, fetching it if needed. Raises ClientError with the broker's code."""
-        self._topics.add(name)
+        """Use a topic and return its metadata, fetching it if needed. Raises ClientError with the broker's code."""
         if name not in self.metadata.topics:
             self._stale = True
-        await self.refresh_if_stale(deadline)
+        self.use(name)
+        with self.topics_in_use.looking_up(name):
+            await self.refresh_if_stale(deadline)
         topic = self.metadata.topics.get(name)
         if topic is None:
             raise failure(self.metadata.errors.get(name, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION), name)
@@ -363,7 +376,7 @@ class Cluster:
             ),
             timeout_ms=deadline.cap(self.config.request_timeout_ms),
         )
-        self._topics.update(topic.name for topic in response.topics if topic.name and not topic.error_code)
+        self.topics_in_use.tracked.update(each.name for each in response.topics if each.name and not each.error_code)
         self.metadata.apply(response)
         self._notify()
 

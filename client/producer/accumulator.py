@@ -28,6 +28,8 @@ _RECORD_OVERHEAD_MAX: Final = 32
 _HEADER_OVERHEAD_MAX: Final = 10
 _SEQUENCE_MODULUS: Final = 1 << 31
 _EPOCH_MAX: Final = (1 << 15) - 2
+#: Forgetting partitions takes a new epoch, so it waits for so many of them.
+_UNUSED_PARTITIONS_MAX: Final = 100
 
 #: Errors that mean the broker rejected the batch's sequence number or epoch and wrote nothing.
 _SEQUENCE_ERRORS: Final = frozenset(
@@ -206,6 +208,21 @@ class Accumulator:
     def needs_producer_id(self) -> bool:
         """Whether sending is blocked until `set_producer_id` is called."""
         return self._settings.idempotent and self._producer is None
+
+    def pending_topics(self) -> set[str]:
+        return {partition.topic for partition in self._pending}
+
+    def forget_other_topics(self, kept: Collection[str]) -> None:
+        """Drop the sequence numbers of the idle partitions of all other topics, if there are many.
+
+        Their numbers would restart at 0, which a leader accepts only in a new epoch. A transactional producer cannot
+        choose its epoch, and forgets all partitions when its coordinator gives it another.
+        """
+        unused = [each for each in self._partitions if each.topic not in kept and each not in self._pending]
+        if len(unused) >= _UNUSED_PARTITIONS_MAX and not self._settings.transactional:
+            self._bump_epoch()
+            for partition in unused:
+                del self._partitions[partition]
 
     def has_capacity(self, size_bytes: int) -> bool:
         """Return whether a record of `size_bytes` fits. Any record fits into an empty buffer."""
@@ -455,9 +472,12 @@ class Accumulator:
     def _renumber_later(self, state: _Partition) -> None:
         state.has_gap = False
         state.must_renumber = True
-        if state.producer == self._producer and self._producer is not None:
-            # The producer may bump its own epoch without a request. When the epochs run out, it needs a new producer
-            # id.
+        if state.producer == self._producer:
+            self._bump_epoch()
+
+    def _bump_epoch(self) -> None:
+        """The producer may bump its own epoch without a request. When the epochs run out, it needs a new id."""
+        if self._producer is not None:
             bumped = self._producer._replace(epoch=self._producer.epoch + 1)
             self._producer = bumped if bumped.epoch <= _EPOCH_MAX else None
 

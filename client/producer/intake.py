@@ -54,6 +54,12 @@ class Intake:
         self._routes: dict[str, _Routes] = {}
         self._metadata_lookups: dict[str, asyncio.Task[TopicMetadata]] = {}
         self.is_closed = False
+        cluster.subscribe(self._forget_routes)
+
+    def _forget_routes(self) -> None:
+        # Other threads may add routes meanwhile.
+        for topic in self._routes.copy().keys() - self._cluster.metadata.topics.keys():
+            del self._routes[topic]
 
     def check_open(self) -> int:
         """Return the number of the open transaction, or 0. Raises ValueError or KafkaError. Any thread may call it."""

@@ -88,7 +88,12 @@ class Sender:
         self._is_stopped = False
         self._last_error: KafkaError | None = None
         self.counters = Counters()
-        cluster.subscribe(self.wake)
+        cluster.subscribe(self._on_metadata)
+        cluster.topics_in_use.writers.append(self._accumulator.pending_topics)
+
+    def _on_metadata(self) -> None:
+        self._accumulator.forget_other_topics(self._cluster.metadata.topics)
+        self.wake()
 
     @property
     def trouble(self) -> KafkaError | None:
@@ -105,6 +110,7 @@ class Sender:
             if is_new:
                 self._outcomes[batch.number] = asyncio.get_running_loop().create_future()
                 self._batches_since_pass += 1
+                self._cluster.use(partition.topic)
             pending = self._accumulator.pending_partition_count
             should_yield = is_full or self._batches_since_pass * _PARTITIONS_PER_NEW_BATCH >= pending
             self._start()

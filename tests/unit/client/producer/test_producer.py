@@ -460,3 +460,36 @@ def test_closing_with_acks_0_does_not_drop_what_the_socket_has_not_taken():
         assert any(isinstance(request, ProduceRequest) for _, request in fake.requests)
 
     run(scenario, acks="0", max_request_size=16_000_000)
+
+
+def test_only_a_topic_that_is_being_written_is_created() -> None:
+    async def scenario(fake: FakeCluster, producer: Producer) -> None:
+        fake.auto_create = True
+        await (await producer.send("deleted", b"1"))
+        del fake.topics["deleted"]
+        await (await producer.send("other", b"1"))
+        assert list(fake.topics) == ["other"]
+        fake.add_topic("filler")
+        await (await producer.send("deleted", b"2"))
+        assert fake.topics["deleted"].logs[0].records() == [(None, b"2")]
+
+    run(scenario, enable_idempotence=False)
+
+
+def test_idle_topics_are_forgotten_and_can_be_written_again() -> None:
+    clock = FastForwardClock()
+
+    async def scenario(fake: FakeCluster, producer: Producer) -> None:
+        idle, busy = fake.add_topic("idle", 100), fake.add_topic("busy")
+        for partition in range(100):
+            await producer.send("idle", b"1", partition=partition)
+        await producer.flush()
+        clock.time_ms += 6000
+        await (await producer.send("busy", b"1"))
+        assert [each.name for each in fake.requests_of(METADATA)[-1].topics] == ["busy"]
+        assert list(producer._cluster.metadata.topics) == list(producer._intake._routes) == ["busy"]
+        assert {each.topic for each in producer._sender._accumulator.partitions} == {"busy"}
+        await (await producer.send("idle", b"2", partition=0))
+        assert (idle.logs[0].records(), len(busy.logs[0].records())) == ([(None, b"1"), (None, b"2")], 1)
+
+    run(scenario, clock=clock, metadata_max_idle_ms=5000)
