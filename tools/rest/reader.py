@@ -18,9 +18,9 @@ from cluster.ids import TopicPartition
 log = logging.getLogger(__name__)
 
 _POLL_MS: Final = 1000
-#: No more is polled once so many records or bytes are pending. A poll decompresses about fetch.max.bytes.
+#: No more is polled once so many records or bytes are pending. One full batch of librdkafka is enough.
 _RECORDS_MAX: Final = 10_000
-_BYTES_MAX: Final = 2**20
+_BYTES_MAX: Final = 3 * 2**18
 _RETRY_S: Final = 0.2
 #: How often a waiting request checks that its caller is still connected.
 _CHECK_S: Final = 0.25

@@ -22,7 +22,8 @@ from tools.target import Target
 
 #: The time in which a record is written or fails, unless the client settings have another.
 DELIVERY_TIMEOUT_MS: Final = 30_000
-_FETCH_BYTES: Final = 2**20
+#: A reader holds a fetch or two, and decompresses about as much in one poll.
+_FETCH_BYTES: Final = 2**19
 #: The proxy sets these for each request or instance, or its promises depend on them.
 _FIXED_KEYS: Final = ("acks", "enable.idempotence", "transactional.id", "group.id", "group.instance.id")
 

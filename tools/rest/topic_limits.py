@@ -11,21 +11,21 @@ from client.arguments import INT64_MAX
 from client.network.client import Cluster
 from client.network.metadata import TopicMetadata
 from client.producer.accumulator import record_size
-from client.producer.partitioner import StickyPartition
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.topic_names import check_topic_name
 from cluster.records.batch import HEADER_SIZE
 from cluster.records.record import NewRecord
 from cluster.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
 from tools.rest.errors import Code, RestError
+from tools.rest.keyless import KeylessPartitions
 
 _KEPT_S: Final = 10.0
 _TOPICS_MAX: Final = 10_000
+#: How often all topics are forgotten, so that those that are no longer written take no memory.
+_CLEARED_S: Final = 300.0
 #: How long the brokers get to create a topic. Apache Kafka's response does not say whether they do.
 _CREATION_S: Final = 1.0
 _RETRY_S: Final = 0.05
-#: Records without a key switch partitions as often as with Java's producer, although our batches are larger.
-_STICKY_BYTES: Final = 2**14
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,11 +37,10 @@ class TopicLimits:
     #: By how much a timestamp may lie before and after the present.
     before_ms_max: int
     after_ms_max: int
-    #: Chooses the partitions of records without a key.
-    keyless: StickyPartition
+    keyless: KeylessPartitions
 
-    def check(self, record: NewRecord, partition: int | None, wall_ms: int) -> None:
-        """Raises RestError."""
+    def check(self, record: NewRecord, partition: int | None, wall_ms: int) -> int:
+        """Return the record's size. Raises RestError."""
         if partition is not None and partition >= self.partitions:
             message = f"topic {self.topic} has the partitions 0 to {self.partitions - 1}, but not {partition}"
             raise RestError(Code.PARTITION_NOT_FOUND, message)
@@ -53,6 +52,7 @@ class TopicLimits:
         if not -self.before_ms_max <= record.timestamp - wall_ms <= self.after_ms_max:
             message = f"topic {self.topic} refuses the timestamp {record.timestamp}, which is in milliseconds"
             raise RestError(Code.INVALID_PAYLOAD, f"{message}: see its message.timestamp settings")
+        return size
 
 
 class TopicLimitsCache:
@@ -63,6 +63,7 @@ class TopicLimitsCache:
         self._admin = Admin(cluster=cluster)
         self._request_bytes_max = request_bytes_max
         self._known: dict[str, tuple[TopicLimits, float]] = {}
+        self._cleared_s = time.monotonic()
 
     async def of(self, topic: str, *, partition_max: int) -> TopicLimits:
         """Have the topic created if the brokers do that. Raises KafkaError."""
@@ -77,8 +78,8 @@ class TopicLimitsCache:
         except KafkaError:
             self._known.pop(topic, None)
             raise
-        if len(self._known) >= _TOPICS_MAX:
-            self._known.clear()
+        if len(self._known) >= _TOPICS_MAX or time.monotonic() > self._cleared_s + _CLEARED_S:
+            self._known, self._cleared_s = {}, time.monotonic()
         self._known[topic] = limits, time.monotonic() + _KEPT_S
         return limits
 
@@ -118,5 +119,5 @@ class TopicLimitsCache:
             "compact" in configs.get("cleanup.policy", ""),
             limit("message.timestamp.before.max.ms") if checks_timestamps else INT64_MAX,
             limit("message.timestamp.after.max.ms") if checks_timestamps else INT64_MAX,
-            StickyPartition(_STICKY_BYTES, self._cluster.rng),
+            KeylessPartitions(self._cluster.rng),
         )

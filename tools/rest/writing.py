@@ -2,10 +2,9 @@
 
 import asyncio
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
-from client.producer.accumulator import record_size
 from client.producer.producer import Delivery, RecordMetadata
 from cluster.errors import KafkaError
 from cluster.records.record import Headers, NewRecord
@@ -63,31 +62,34 @@ def in_record(error: Exception, number: int) -> RestError:
 async def write(caller: Caller, topic: str, outgoing: Sequence[Outgoing]) -> list[Outcome]:
     """Return when every record is on all in-sync replicas, or has failed. Raises RestError and KafkaError."""
     limits = await caller.limits.of(topic, partition_max=max(each.partition or 0 for each in outgoing))
-    now_ms = wall_ms()
+    now_ms, keyless_count, keyless_bytes = wall_ms(), 0, 0
     for number, (record, partition) in enumerate(outgoing):
         try:
-            limits.check(record, partition, now_ms)
+            size_bytes = limits.check(record, partition, now_ms)
         except RestError as error:
             raise in_record(error, number) from None
-        if number % RECORDS_PER_TURN == RECORDS_PER_TURN - 1:
+        if record.key is None and partition is None:
+            keyless_count, keyless_bytes = keyless_count + 1, keyless_bytes + size_bytes
+        if number and not number % RECORDS_PER_TURN:
             await asyncio.sleep(0)
-    send = caller.producer.send
+    producer, send = caller.producer, caller.producer.send
     deliveries: list[Delivery] = []
     unsent: list[Outcome] = []
+    keyless: Iterator[int] = iter(())
     try:
-        with_leader: list[int] | None = None if caller.spreads_records else []
-        for record, partition in outgoing:
-            key, value, timestamp_ms, headers = record
+        if keyless_count and caller.spreads_records:
+            known = (await producer.partitions_for(topic)).partitions
+            available = [number for number, each in known.items() if each.leader_id >= 0] or list(known)
+            keyless = limits.keyless.choose(
+                available, keyless_count, keyless_bytes, is_busy=producer.counters.pending > 0
+            )
+        for number, ((key, value, timestamp_ms, headers), partition) in enumerate(outgoing):
             if key is None and partition is None:
-                if with_leader is None:
-                    known = (await caller.producer.partitions_for(topic)).partitions
-                    with_leader = [number for number, each in known.items() if each.leader_id >= 0]
-                if with_leader:
-                    partition = limits.keyless.choose(with_leader, record_size(record))
+                partition = next(keyless, None)
             deliveries.append(
                 await send(topic, value, key=key, partition=partition, timestamp_ms=timestamp_ms, headers=headers)
             )
-            if len(deliveries) % RECORDS_PER_TURN == 0:
+            if number and not number % RECORDS_PER_TURN:
                 await asyncio.sleep(0)
     except KafkaError as error:
         unsent = [error] * (len(outgoing) - len(deliveries))
