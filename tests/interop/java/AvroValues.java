@@ -71,7 +71,7 @@ public final class AvroValues {
             case ARRAY:
                 return ((List<?>) value).stream().map(each -> meaning(schema.getElementType(), each)).toList();
             case BYTES:
-                return StandardCharsets.ISO_8859_1.decode((ByteBuffer) value).toString();
+                return StandardCharsets.ISO_8859_1.decode(((ByteBuffer) value).duplicate()).toString();
             case FIXED:
                 return new String(((GenericFixed) value).bytes(), StandardCharsets.ISO_8859_1);
             case STRING:
