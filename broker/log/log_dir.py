@@ -246,8 +246,7 @@ class LogDir:
         candidates = (names.deleted_directory(partition, _following_id(topic_id, number)) for number in count())
         target = next(name for name in candidates if name not in self._deleted)
         job = self._deleted[target] = self._take_out(partition, target, partial(_delete_directory, kept or []))
-        if kept:
-            job.on_done(self.files.deleted_segments.on_moved)
+        self.files.deleted_segments.watch(job, kept or [])
         return target
 
     def move_to_stray(self, partition: TopicPartition) -> str:

@@ -63,7 +63,7 @@ class ErasureExchange:
     async def read_others(self) -> None:
         while True:
             await self._clock.sleep_ms(INTERVAL_MS)
-            if self._segments.size_bytes or self._segments.has_new_files or self._erasures.may_be_outdated:
+            if self._segments.size_bytes or self._segments.new_paths or self._erasures.may_be_outdated:
                 self._erasures.may_be_outdated = False
                 others = [each for each in self._image().brokers.values() if each.broker_id != self._broker_id]
                 await asyncio.gather(*(self._ask(each) for each in others if not each.fenced))

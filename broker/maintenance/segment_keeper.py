@@ -5,15 +5,20 @@ Their age is the time for which a broker has run on the directory, because a wro
 
 import logging
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import closing, suppress
 from functools import partial
 from typing import Final
 
-from broker.log import names
-from broker.log.deletion.deleted_segments import RUNNING_TIME_FILE, DeletedSegment, list_segments, read_running_ms
+from broker.log.deletion.deleted_segments import (
+    RUNNING_TIME_FILE,
+    DeletedSegment,
+    list_segments,
+    read_running_ms,
+    sizes_of,
+)
 from broker.log.deletion.set_aside import CHUNK_BYTES
-from broker.log.deletion.surplus import DiskUsage, surplus
+from broker.log.deletion.surplus import FILES_MAX, DiskUsage, surplus
 from broker.log.files import FileCache
 from broker.log.opening.remains import intact_batches
 from broker.log.storage.removal import rename_present, unlink_present
@@ -27,7 +32,6 @@ INTERVAL_MS: Final = 1000
 SAVE_MS: Final = 60_000
 #: A longer pause of the process counts only as this much running time.
 _PAUSE_MS_MAX: Final = 10_000
-_ERASED: Final = "a client has deleted their records"
 
 
 class SegmentKeeper:
@@ -41,10 +45,10 @@ class SegmentKeeper:
         self._sizes: dict[DeletedSegment, int] = {}
         #: The segments whose files are known to have no batch below their first offset.
         self._blanked: set[DeletedSegment] = set()
-        #: The limit and the erasures at the last decision. None has the next check decide again.
-        self._checked: object = None
-        self._saved_ms = clock.now_ms()
-        self._failure = ""
+        #: The sequence number of the erasures that are applied, and when to read the whole directory.
+        self._sequence = 0
+        self._due_ms = clock.now_ms()
+        self._has_failed = False
         with suppress(OSError):
             self._set_sizes(list_segments(disk))
             segments.running_ms = read_running_ms(disk, self._sizes)
@@ -56,49 +60,58 @@ class SegmentKeeper:
             began_ms = self._clock.now_ms()
             await self._clock.sleep_ms(INTERVAL_MS)
             try:
-                if self._sizes or segments.has_new_files:
+                if self._sizes or segments.new_paths or self._has_failed:
                     await self._check()
+                self._has_failed = False
             except OSError as error:
                 # Space that cannot be freed must not count as free.
-                segments.size_bytes, self._checked = 0, None
-                if str(error) != self._failure:
+                segments.size_bytes = 0
+                self._due_ms = began_ms
+                if not self._has_failed:
                     log.warning(
                         "the files in %s are not kept in order: %s", self._disk.full_path(DELETED_SEGMENTS), error
                     )
-                self._failure = str(error)
+                self._has_failed = True
             segments.running_ms += min(self._clock.now_ms() - began_ms, _PAUSE_MS_MAX)
 
     async def _check(self) -> None:
+        """Look at all files only once a minute, or if some must go. There may be thousands."""
         disk, segments = self._disk, self._segments
-        if is_due := segments.has_new_files or self._clock.now_ms() - self._saved_ms >= SAVE_MS:
-            self._saved_ms, self._checked, segments.has_new_files = self._clock.now_ms(), None, False
-            self._set_sizes(await disk.start(partial(list_segments, disk)).wait())
-        usage = await disk.start(partial(_usage, disk)).wait()
-        if (inputs := (self._bytes_max(), segments.erasures.sequence)) != self._checked or usage.is_short:
-            self._checked = inputs
-            await self._remove({each: _ERASED for each in self._sizes if self._remainder(each) is None})
-            await self._remove(surplus(self._sizes, segments.running_ms, self._bytes_max(), usage))
-            await self._blank_erased()
+        paths, segments.new_paths = segments.new_paths, []
+        if is_due := self._clock.now_ms() >= self._due_ms:
+            self._due_ms = self._clock.now_ms() + SAVE_MS
+            self._set_sizes(new := await disk.start(partial(list_segments, disk)).wait())
+        else:
+            new = await disk.start(partial(_add_files, disk, paths)).wait() if paths else {}
+            self._sizes |= new
+            segments.size_bytes = sum(self._sizes.values())
+        sequence, self._sequence = self._sequence, segments.erasures.sequence
+        await self._erase(tuple(new if sequence == self._sequence else self._sizes))
+        usage, bytes_max = await disk.start(partial(_usage, disk)).wait(), self._bytes_max()
+        is_large = len(self._sizes) > FILES_MAX or (bytes_max is not None and segments.size_bytes > bytes_max)
+        if is_due or is_large or usage.is_short:
+            decide = partial(surplus, dict(self._sizes), segments.running_ms, bytes_max, usage)
+            await self._remove(await disk.start(decide).wait())
         if self._sizes and is_due:
-            await disk.start(partial(_save, disk, segments.running_ms)).wait()
+            await disk.start(partial(replace_file, disk, RUNNING_TIME_FILE, b"%d" % segments.running_ms)).wait()
 
-    def _remainder(self, segment: DeletedSegment) -> DeletedSegment | None:
-        return segment.starting_at(self._segments.erasures.offset_of(segment.key))
+    async def _erase(self, candidates: Iterable[DeletedSegment]) -> None:
+        erased = {}
+        for old in candidates:
+            if (new := old.starting_at(self._segments.erasures.offset_of(old.key))) is None:
+                erased[old] = "a client has deleted their records"
+            elif new.first_offset > new.base_offset and new not in self._blanked:
+                await self._disk.start(partial(_blank_start, self._disk, old, new)).wait()
+                self._sizes[new] = self._sizes.pop(old)
+                self._blanked.add(new)
+        await self._remove(erased)
 
     async def _remove(self, causes: Mapping[DeletedSegment, str]) -> None:
         if causes:
             await self._disk.start(partial(unlink_present, self._disk, [each.path for each in causes])).wait()
-            self._set_sizes({each: size for each, size in self._sizes.items() if each not in causes})
+            self._segments.size_bytes -= sum(map(self._sizes.pop, causes))
             for cause, count in Counter(causes.values()).items():
                 log.info("%d segments that were set aside are removed, because %s", count, cause)
-
-    async def _blank_erased(self) -> None:
-        for old in tuple(self._sizes):
-            new = self._remainder(old)
-            if new is not None and new.first_offset > new.base_offset and new not in self._blanked:
-                await self._disk.start(partial(_blank_start, self._disk, old, new)).wait()
-                self._sizes[new] = self._sizes.pop(old)
-                self._blanked.add(new)
 
     def _set_sizes(self, sizes: dict[DeletedSegment, int]) -> None:
         self._sizes, self._segments.size_bytes = sizes, sum(sizes.values())
@@ -109,10 +122,11 @@ def _usage(disk: Disk) -> DiskUsage:
     return DiskUsage(disk.free_bytes(), disk.size_bytes(), *disk.inodes())
 
 
-def _save(disk: Disk, running_ms: int) -> None:
-    """This also makes the names of new files durable."""
-    replace_file(disk, RUNNING_TIME_FILE, b"%d" % running_ms)
-    disk.fsync_dir(names.ROOT)
+def _add_files(disk: Disk, paths: list[str]) -> dict[DeletedSegment, int]:
+    """Make the names of new files durable, and return their sizes."""
+    if sizes := sizes_of(disk, paths):
+        disk.fsync_dir(DELETED_SEGMENTS)
+    return sizes
 
 
 def _blank_start(disk: Disk, old: DeletedSegment, new: DeletedSegment) -> None:

@@ -65,8 +65,7 @@ class Listing:
         `kept` sets some of these files aside instead, as far as that works.
         """
         job = self.catalog.commit(partial(_rename, self._files.disk, kept or [], renames))
-        if kept:
-            job.on_done(self._files.deleted_segments.on_moved)
+        self._files.deleted_segments.watch(job, kept or [])
         self._removed += [(target, job) for _, target in renames if target.endswith(names.DELETED_SUFFIX)]
         return self._files.track(self._directory, [path for pair in renames for path in pair], job)
 

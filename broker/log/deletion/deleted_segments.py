@@ -13,7 +13,7 @@ from broker.log import names
 from broker.log.deletion.erasures import Erasures
 from broker.log.storage.removal import Renames
 from cluster.ids import TopicIdPartition, TopicPartition, Uuid
-from cluster.seams import Disk
+from cluster.seams import Disk, Job
 from cluster.storage import DELETED_SEGMENTS, SEGMENT_SUFFIX, read_optional_file
 
 Cause = Literal["retention", "deletion"]
@@ -70,8 +70,13 @@ def parse_name(name: str) -> DeletedSegment | None:
 
 def list_segments(disk: Disk) -> dict[DeletedSegment, int]:
     """Return the size of each segment that is set aside. Blocks."""
+    return sizes_of(disk, disk.listdir(DELETED_SEGMENTS) if disk.is_dir(DELETED_SEGMENTS) else ())
+
+
+def sizes_of(disk: Disk, paths: Iterable[str]) -> dict[DeletedSegment, int]:
+    """Return the sizes of those of the segments that exist. Blocks."""
     sizes = {}
-    for each in filter(None, map(parse_name, disk.listdir(DELETED_SEGMENTS) if disk.is_dir(DELETED_SEGMENTS) else ())):
+    for each in filter(None, (parse_name(path.rpartition("/")[2]) for path in paths)):
         with suppress(FileNotFoundError):
             sizes[each] = disk.file_size(each.path)
     return sizes
@@ -104,8 +109,8 @@ class DeletedSegments:
         self.running_ms = 0
         #: The total size of the files, which counts as free space.
         self.size_bytes = 0
-        #: Whether there are files that `SegmentKeeper` has not seen.
-        self.has_new_files = False
+        #: The paths of the files that `SegmentKeeper` has not seen.
+        self.new_paths: list[str] = []
         self.erasures = Erasures()
 
     def renames(self, origin: Origin, segments: Iterable[range]) -> Renames:
@@ -124,8 +129,10 @@ class DeletedSegments:
                 renames.append((source, kept.path))
         return renames
 
-    def on_moved(self) -> None:
-        self.has_new_files = True
+    def watch(self, job: Job[None], renames: Renames) -> None:
+        """Take note of the files that `job` sets aside."""
+        if renames:
+            job.on_done(lambda: self.new_paths.extend(target for _, target in renames))
 
 
 def move_segments(disk: Disk, renames: Renames) -> None:
