@@ -72,7 +72,9 @@ class ErasureExchange:
         incarnation_id, sequence = self._read.get(broker.broker_id, (None, 0))
         request = ReadErasuresRequest(after_sequence=sequence if incarnation_id == broker.incarnation_id else 0)
         with suppress(Unavailable, DecodeError):
-            encoded = await self._net.call(broker.node_endpoint, READ_ERASURES, request.SerializeToString(), TIMEOUT_MS)
+            encoded = await self._net.call(
+                broker.node_endpoint, READ_ERASURES, request.SerializeToString(), TIMEOUT_MS, receiver=broker.name
+            )
             response = ReadErasuresResponse.FromString(encoded)
             for each in response.erasures:
                 if len(each.topic_id) == 16:
