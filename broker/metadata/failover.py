@@ -6,7 +6,7 @@
   client has just connected, or repeats its request although nothing has changed. That wait ends as soon as all other
   brokers have responded to a ping, unless one of them has newer metadata.
 - librdkafka forgets a broker that the metadata omits, together with the partitions that it is moving away from it. So a
-  fenced broker stays in the list for a while.
+  fenced broker stays in its list for a while.
 """
 
 from collections.abc import Awaitable, Callable

@@ -38,6 +38,10 @@ class SaslHandler(Protocol):
 
 #: The functions to call when a connection closes, each under a key with which its owner can remove it.
 CloseCallbacks: TypeAlias = dict[object, Callable[[], object]]
+#: The software names of clients that are not built on librdkafka.
+OTHER_CLIENTS: Final = frozenset(
+    ("", "aiokafka", "apache-kafka-java", "blumfeld-python", "kafka-python", "kgo", "sarama")
+)
 
 
 class ClientSoftware:
@@ -47,6 +51,11 @@ class ClientSoftware:
 
     def __init__(self) -> None:
         self.name = ""
+
+    @property
+    def may_be_librdkafka(self) -> bool:
+        """librdkafka always sends a name, but the program that wraps it chooses which."""
+        return self.name not in OTHER_CLIENTS
 
 
 class RequestContext(NamedTuple):

@@ -156,11 +156,10 @@ class MetadataApi:
         return await finish(builder.response(request, references))
 
     def _listed_fenced(self, context: RequestContext) -> tuple[int, ...]:
-        """Return the fenced brokers to list. Java needs none, and its admin client would send requests to them.
-
-        librdkafka, which needs them, has the name of whatever program wraps it.
-        """
-        return () if self._failover is None or _is_java(context) else self._failover.recently_fenced()
+        """Return the fenced brokers to list. Only librdkafka needs them, and other clients send requests to them."""
+        if self._failover is None or context.software is None or not context.software.may_be_librdkafka:
+            return ()
+        return self._failover.recently_fenced()
 
     def _cached_response(
         self, request: MetadataRequest, references: tuple[TopicNameOrId, ...] | None, context: RequestContext

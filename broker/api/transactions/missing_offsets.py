@@ -38,10 +38,6 @@ log = logging.getLogger(__name__)
 PATIENCE_MS: Final = 3000
 #: Further transactions are not watched.
 TRANSACTIONS_MAX: Final = 10_000
-#: The software names of other clients. librdkafka always sends a name, but the program that wraps it chooses which.
-OTHER_CLIENTS: Final = frozenset(
-    ("", "aiokafka", "apache-kafka-java", "blumfeld-python", "kafka-python", "kgo", "sarama")
-)
 
 
 class MissingOffsets:
@@ -67,7 +63,7 @@ class MissingOffsets:
     ) -> HandlerResult[Any]:
         name, callbacks = request.transactional_id, context.close_callbacks
         is_new = name not in self._watched and len(self._watched) < TRANSACTIONS_MAX
-        if not is_new or callbacks is None or context.software is None or context.software.name in OTHER_CLIENTS:
+        if not is_new or callbacks is None or context.software is None or not context.software.may_be_librdkafka:
             return handle(request, context)
         unanswered = self._watched[name] = None, callbacks
         callbacks[self, name] = partial(self._forget, name)

@@ -40,6 +40,7 @@ def with_leader(leader: int, *, fenced: tuple[int, ...] = (), offset: int = 1) -
 class Case:
     def __init__(self) -> None:
         self.software = ClientSoftware()
+        self.software.name = "librdkafka"
         self.close_callbacks = {}
         self.metadata, self.leader, _ = three_brokers(with_leader(2))
         expected_change = partial(self.metadata.pings.wait_unless_current, self.next_change)
@@ -224,11 +225,11 @@ def test_the_listing_period_restarts_when_a_broker_returns_and_leaves_again() ->
     run(main)
 
 
-def test_a_java_client_is_not_told_of_a_fenced_broker():
+def test_only_librdkafka_is_told_of_a_fenced_broker():
     async def main():
         case = Case()
         case.metadata.image = with_leader(3, fenced=(2,), offset=2)
-        for name, listed in (("confluent-kafka-go", [1, 2, 3]), ("apache-kafka-java", [1, 3])):
+        for name, listed in (("confluent-kafka-go", [1, 2, 3]), ("apache-kafka-java", [1, 3]), ("kgo", [1, 3])):
             request = ApiVersionsRequest(client_software_name=name, client_software_version="1")
             ApiVersionsApi(()).api_versions(request, RequestContext(3, None, "", "", software=case.software))
             assert await case.ask() == (listed, 3)

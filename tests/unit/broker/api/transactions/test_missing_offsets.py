@@ -2,8 +2,8 @@
 
 import pytest
 
-from broker.api.transactions.missing_offsets import OTHER_CLIENTS, PATIENCE_MS, MissingOffsets
-from broker.requests.responses import ClientSoftware, DeferredResponse, RequestContext
+from broker.api.transactions.missing_offsets import PATIENCE_MS, MissingOffsets
+from broker.requests.responses import OTHER_CLIENTS, ClientSoftware, DeferredResponse, RequestContext
 from cluster.errors import ErrorCode
 from cluster.metadata.topic_names import CONSUMER_OFFSETS
 from cluster.wire.messages.transactions import (
