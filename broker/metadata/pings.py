@@ -13,7 +13,7 @@ from google.protobuf.message import DecodeError
 from broker.metadata.cluster_view import Images
 from cluster.metadata.image import BrokerImage
 from cluster.rpc.broker_pb2 import PingResponse
-from cluster.seams import Clock, Net, Spawner, Unavailable
+from cluster.seams import Clock, Net, Refused, Spawner, Unavailable
 
 PING: Final = "broker.Broker/Ping"
 TIMEOUT_MS: Final = 100
@@ -59,31 +59,37 @@ class BrokerPings:
             timer.cancel()
 
     async def is_current(self, timeout_ms: int) -> bool:
-        """Return whether all brokers respond in time to a round of its own, and none has newer metadata."""
-        newest = await self._round(timeout_ms)
-        return newest is not None and newest <= self._metadata.image.offset
+        """Return whether no running broker has newer metadata. A broker whose port is closed counts as down."""
+        offsets = await asyncio.gather(*(self._ping(each, timeout_ms, if_refused=-1) for each in self._others()))
+        return all(offset is not None and offset <= self._metadata.image.offset for offset in offsets)
 
     async def _run(self) -> None:
         while self._waiting:
             callers, self._waiting = self._waiting, []
-            newest = None
-            if self._clock.now_ms() >= self._paused_until_ms and (newest := await self._round(TIMEOUT_MS)) is None:
-                self._paused_until_ms = self._clock.now_ms() + PAUSE_MS
+            newest = None if self._clock.now_ms() < self._paused_until_ms else await self._round()
             for caller in callers:
                 _complete(caller, newest)
         self._is_running = False
 
-    async def _round(self, timeout_ms: int) -> int | None:
-        image = self._metadata.image
-        others = (each for each in image.brokers.values() if each.broker_id != self._broker_id and not each.fenced)
-        offsets = await asyncio.gather(*(self._ping(each, timeout_ms) for each in others))
+    async def _round(self) -> int | None:
+        own_offset = self._metadata.image.offset
+        offsets = await asyncio.gather(*(self._ping(each, TIMEOUT_MS) for each in self._others()))
         received = [offset for offset in offsets if offset is not None]
-        return None if len(received) < len(offsets) else max(received, default=image.offset)
+        if len(received) < len(offsets):
+            self._paused_until_ms = self._clock.now_ms() + PAUSE_MS
+            return None
+        return max(received, default=own_offset)
 
-    async def _ping(self, broker: BrokerImage, timeout_ms: int) -> int | None:
+    def _others(self) -> list[BrokerImage]:
+        brokers = self._metadata.image.brokers.values()
+        return [each for each in brokers if each.broker_id != self._broker_id and not each.fenced]
+
+    async def _ping(self, broker: BrokerImage, timeout_ms: int, if_refused: int | None = None) -> int | None:
         try:
             response = await self._net.call(broker.node_endpoint, PING, b"", timeout_ms, receiver=broker.name)
             return PingResponse.FromString(response).metadata_offset
+        except Refused:
+            return if_refused
         except (Unavailable, DecodeError):
             return None
 

@@ -4,8 +4,8 @@ A broker learns of an election from the controllers, or when its followers unsub
 is either cut off and already replaced, or the only survivor, and it cannot tell which. It therefore keeps serving reads
 of these partitions, but acknowledges no write that its successor would lack.
 
-Silent controllers alone prove nothing: if all other brokers respond and none has newer metadata, nobody has been
-elected. Nor does silence count while this process is stalled.
+Silent controllers alone prove nothing: if each other broker is down or has no newer metadata, clients have no better
+broker to go to. Nor does silence count while this process is stalled.
 
 Differs from Kafka, whose isolated leader acknowledges writes with acks=1 for as long as it is cut off.
 """
@@ -37,7 +37,7 @@ class Isolation:
         self.may_be_stale = False
         #: Whether clients are better served by another broker, if there is one. It implies `may_be_stale`.
         self.is_cut_off = False
-        #: Whether all other brokers have just responded, and none had newer metadata. The caller sets it.
+        #: Whether each other broker has just been found down or without newer metadata. The caller sets it.
         self.is_confirmed_by_brokers = False
         self._caught_up_at_ms = 0
         self._ticked_ms: int | None = None
@@ -65,7 +65,8 @@ class Isolation:
         self.partitions = list(isolated)
         is_unconfirmed = now_ms < self._caught_up_at_ms and not self.is_confirmed_by_brokers
         self.may_be_stale = bool(isolated) or is_unconfirmed
-        self.is_cut_off = bool(isolated) or (is_unconfirmed and silence_ms >= CUT_OFF_MS)
+        # A firewall can look like a closed port. So a confirmation keeps the clients here, but allows no write.
+        self.is_cut_off = is_unconfirmed and (bool(isolated) or silence_ms >= CUT_OFF_MS)
 
 
 def _has_lost_its_followers(partition: Partition) -> bool:

@@ -31,6 +31,7 @@ from cluster.net.node_security import (
 )
 from cluster.net.port import Port
 from cluster.net.receivers import CLUSTER_KEY, RECEIVER_KEY, mismatch
+from cluster.net.unavailable import unavailable
 from cluster.seams import ANY_RECEIVER, CallHandler, Stream, StreamBroken, StreamHandler, Unavailable
 
 log = logging.getLogger(__name__)
@@ -422,7 +423,7 @@ async def _with_timeout(timeout_ms: int, description: str, work: Awaitable[Resul
     except TimeoutError:
         raise Unavailable(f"{description}: no response in {timeout_ms} ms") from None
     except (OSError, StreamBroken) as error:
-        raise Unavailable(f"{description}: {error}") from None
+        raise unavailable(description, str(error)) from None
 
 
 def _cancel(task: "asyncio.Task[None]") -> None:

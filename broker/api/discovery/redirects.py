@@ -56,7 +56,7 @@ class Redirects:
         self._replicas = replicas
         self._heartbeat_overdue_ms = heartbeat_overdue_ms
         self._clock = clock
-        #: Each isolated partition, once with its topic's name and once with its id.
+        #: Each isolated partition whose clients are sent away, once with its topic's name and once with its id.
         self._isolated: set[tuple[str | Uuid, int]] = set()
         self._began_ms = 0
         #: When each connection has asked for the API versions, which is how clients begin.
@@ -107,18 +107,22 @@ class Redirects:
         was_cut_off, had_partitions = isolation.is_cut_off, bool(isolation.partitions)
         isolation.on_tick(self._heartbeat_overdue_ms(), self._clock.now_ms())
         partitions = isolation.partitions
-        self._isolated = {(topic, each.partition) for each in partitions for topic in (each.topic, each.topic_id)}
+        left = partitions if isolation.is_cut_off else ()
+        if left and not self._isolated:
+            self._began_ms = self._clock.now_ms()
+        self._isolated = {(topic, each.partition) for each in left for topic in (each.topic, each.topic_id)}
         if partitions and not had_partitions:
             log.warning(
                 "this broker reaches neither the controllers nor the followers of %d partitions, and may have been "
-                "replaced as their leader: it refuses writes to them, and sends their clients to other brokers",
+                "replaced as their leader: it refuses writes to them",
                 len(partitions),
             )
-            self._began_ms = self._clock.now_ms()
-        elif isolation.is_cut_off and not was_cut_off:
+        elif had_partitions and not partitions:
+            log.info("this broker is no longer isolated")
+        if isolation.is_cut_off and not was_cut_off:
             log.warning("%s: it sends the clients that it cannot serve to other brokers", _DOUBT)
         elif was_cut_off and not isolation.is_cut_off:
-            log.info("this broker is no longer isolated")
+            log.info("this broker no longer sends clients away")
             self._due_ms.clear()
             self._refused.clear()
             while self._closings:

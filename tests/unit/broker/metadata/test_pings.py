@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from broker.metadata.pings import PAUSE_MS, BrokerPings
-from cluster.seams import Unavailable
+from cluster.seams import Refused, Unavailable
 from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
 from tests.unit.broker.api.rig import LoopSpawner, broker_image, cluster_image
@@ -31,6 +31,8 @@ class Broker:
         await asyncio.sleep(ONE_WAY_S)
         if peer.fault == "frozen":
             await asyncio.sleep(timeout_ms / 1000)
+        if peer.fault == "refusing":
+            raise Refused(peer.fault)
         if peer.fault in ("dead", "frozen"):
             raise Unavailable(peer.fault)
         response = b"\xff" if peer.fault == "garbled" else await peer.handler("broker", request)
@@ -57,9 +59,16 @@ def test_the_result_is_the_newest_offset_of_the_other_brokers():
 
 @pytest.mark.parametrize(
     ("offset", "fault", "is_current"),
-    [(0, None, True), (1, None, True), (2, None, False), (1, "dead", False), (1, "frozen", False)],
+    [
+        (0, None, True),
+        (1, None, True),
+        (2, None, False),
+        (1, "refusing", True),
+        (1, "dead", False),
+        (1, "frozen", False),
+    ],
 )
-def test_the_metadata_is_current_if_all_brokers_respond_and_none_has_newer(offset, fault, is_current):
+def test_the_metadata_is_current_if_each_broker_is_down_or_has_no_newer(offset, fault, is_current):
     async def main():
         first, second, _ = three_brokers()
         second.image, second.fault = replace(second.image, offset=offset), fault
@@ -78,7 +87,7 @@ def test_a_fenced_broker_is_not_pinged():
     run(main)
 
 
-@pytest.mark.parametrize("fault", ["dead", "frozen", "garbled"])
+@pytest.mark.parametrize("fault", ["dead", "frozen", "garbled", "refusing"])
 def test_one_broker_without_a_valid_response_gives_no_result_and_pauses_the_pings(fault):
     async def main():
         first, second, _ = three_brokers()

@@ -2,6 +2,7 @@
 
 import asyncio
 import random
+import socket
 import tempfile
 from collections.abc import Awaitable, Callable
 from pathlib import Path
@@ -11,7 +12,7 @@ import pytest
 from cluster.host.disk import HostDisk
 from cluster.ids import Endpoint
 from cluster.net.loop_net import LoopNet
-from cluster.seams import Net, Stream, StreamBroken, Unavailable
+from cluster.seams import Net, Refused, Stream, StreamBroken, Unavailable
 from tests.fakes.grpc_peer import GrpcPeer
 from tests.sim.loop import SimLoop
 from tests.sim.net import SimNet
@@ -95,6 +96,18 @@ def run(request: pytest.FixtureRequest) -> Run:
     """
     chosen: Run = request.param
     return chosen
+
+
+@pytest.mark.parametrize("run_real", [_run_over_grpc, _run_over_tls])
+def test_a_call_to_a_closed_port_is_refused(run_real):
+    async def scenario(_server, client):
+        with socket.socket() as unused:
+            unused.bind((ANY_PORT.host, 0))
+            port = unused.getsockname()[1]
+        with pytest.raises(Refused):
+            await client.call(Endpoint(ANY_PORT.host, port), "t.T/Echo", b"", CALL_TIMEOUT_MS)
+
+    run_real(scenario)
 
 
 def test_a_call_is_answered_and_the_handler_gets_the_peer_name(run: Run) -> None:

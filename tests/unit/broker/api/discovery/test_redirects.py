@@ -65,8 +65,9 @@ class Leader:
                 ),
             ]
         )
+        self.isolation = Isolation(lambda: [partition])
         self.redirects = Redirects(
-            isolation=Isolation(lambda: [partition]),
+            isolation=self.isolation,
             replicas=replicas,
             heartbeat_overdue_ms=lambda: self.overdue_ms,
             clock=self.clock,
@@ -233,6 +234,16 @@ def test_writes_resume_only_once_the_metadata_had_time_to_arrive(tmp_path):
     assert leader.partition.is_isolated
     leader.wait(1)
     assert (leader.write(), leader.read(1).error_code) == (ErrorCode.NONE, ErrorCode.NONE)
+
+
+def test_a_leader_whose_peers_are_down_refuses_writes_but_keeps_its_clients(tmp_path):
+    leader = Leader(tmp_path)
+    leader.isolation.is_confirmed_by_brokers = True
+    leader.lose_controllers()
+    for _ in range(5):
+        assert (leader.write(), leader.read(1).error_code) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.NONE)
+        assert leader.read(50).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+        leader.wait(STAY_MS)
 
 
 def test_a_stall_of_the_leader_is_no_silence_of_the_others(tmp_path):
