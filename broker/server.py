@@ -104,7 +104,7 @@ class BrokerServer:
     broker when its disk has free space, and with `restart` it does so at once.
 
     `files_max` is the process's limit of open files. `secure_port` creates the port for a
-    listener that has TLS or is shared with other nodes, and returns None for other listeners. `read_stores` reads
+    listener, which is required if it has TLS or is shared with other nodes. `read_stores` reads
     certificates, and `fetch` reads a URL. Requests are timed only if `latencies` is given. `bucket` is
     the object store for tiered topics.
     """

@@ -102,6 +102,9 @@ class Connections:
     def has_capacity(self, listener: str, host: str) -> bool:
         return not self._connection_quotas.rejection_reason(ConnectionSource(listener, host), self._clock.now_ms())
 
+    def must_wait(self, listener: str, host: str) -> bool:
+        return self._connection_quotas.must_wait(ConnectionSource(listener, host), self._clock.now_ms())
+
     def on_handshake(self, client: str, listener: str, host: str) -> bool:
         source = ConnectionSource(listener, host)
         if not self._try_admit(client, source):

@@ -1,7 +1,6 @@
 """Limits on the number of connections and on their creation rate: in total, per listener and per address.
 
-Differs from Kafka, which mostly leaves a connection above a limit waiting. Here it is closed, so the client tries the
-next broker at once.
+As with Kafka, a client waits at a limit of the broker or the listener, and is rejected at a limit of its own address.
 
 Source: KIP-402 (listener limits), KIP-612 (rates).
 """
@@ -51,13 +50,22 @@ class ConnectionQuotas:
         listener_max = self._listener_limit(source.listener, "max.connections")
         if listener_max is not None and self._by_listener[source.listener] >= listener_max:
             return f"{listener_max} connections are open on this listener, no more are allowed"
-        host_count = self._by_host[source.host]
-        if host_count and host_count >= self._host_max(source.host):
-            return f"{host_count} connections from this address are open, no more are allowed"
+        if self._is_host_full(source.host):
+            return f"{self._by_host[source.host]} connections from this address are open, no more are allowed"
         for bucket in self._buckets_of(source, now_ms):
             if bucket is None or bucket.deficit_ms(now_ms) > 0:
                 return "the connection creation rate limit is exceeded"
         return ""
+
+    def must_wait(self, source: ConnectionSource, now_ms: int) -> bool:
+        """Return whether only limits of the broker or of the listener keep a connection out."""
+        if not self.rejection_reason(source, now_ms) or self._total >= self._sockets_max:
+            return False
+        if (rate := self._client_quotas.connection_rate_limit(source.host)) is not None:
+            bucket = self._bucket_for(f"from {source.host}", rate, now_ms)
+            if bucket is None or bucket.deficit_ms(now_ms) > 0:
+                return False
+        return not self._is_host_full(source.host)
 
     def add(self, source: ConnectionSource, now_ms: int) -> None:
         """Count a new connection."""
@@ -80,6 +88,9 @@ class ConnectionQuotas:
         """Return the value of `key` that is set for this listener only."""
         text = self._properties.listener_overrides(listener).get(key)
         return None if text is None else int(text)
+
+    def _is_host_full(self, host: str) -> bool:
+        return self._by_host[host] > 0 and self._by_host[host] >= self._host_max(host)
 
     def _host_max(self, host: str) -> int:
         overrides = connection_overrides(self._properties.string("max.connections.per.ip.overrides") or "")

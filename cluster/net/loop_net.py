@@ -405,6 +405,9 @@ class _NoConnectionLimits:
     def has_capacity(self, listener: str, host: str) -> bool:
         return True
 
+    def must_wait(self, listener: str, host: str) -> bool:
+        return False
+
     def on_handshake(self, client: str, listener: str, host: str) -> bool:
         return True
 

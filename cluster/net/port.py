@@ -22,6 +22,10 @@ FIRST_BYTES_S: Final = 2.0
 #: The shorter timeout that applies while the client connection limit is reached.
 _FIRST_BYTES_WHEN_FULL_S: Final = 0.1
 _PARTIAL_POLL_S: Final = 0.01
+#: How many clients may wait until a limit admits them, and for how long. Each holds a file descriptor.
+WAITING_MAX: Final = 256
+WAITING_S: Final = 30.0
+_WAITING_POLL_S: Final = 0.05
 #: Errors from `accept` that indicate exhausted resources, and the backoff after them.
 _OUT_OF_RESOURCES: Final = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
 _ACCEPT_BACKOFF_S: Final = 0.5
@@ -36,6 +40,10 @@ class HandshakeObserver(Protocol):
 
     def has_capacity(self, listener: str, host: str) -> bool:
         """Return whether `on_handshake` would admit a client now."""
+        ...
+
+    def must_wait(self, listener: str, host: str) -> bool:
+        """Return whether a client is kept out only by limits for which it should wait."""
         ...
 
     def on_handshake(self, client: str, listener: str, host: str) -> bool:
@@ -65,6 +73,7 @@ class Port:
         self._nodes = nodes
         self._sockets: list[socket.socket] = []
         self._backlog = 0
+        self._waiting_count = 0
         self._tasks: set[asyncio.Task[None]] = set()
 
     async def bind(self, bind: Endpoint, backlog: int) -> int:
@@ -143,6 +152,8 @@ class Port:
             and await self._hand_over_if_node(client, address, _FIRST_BYTES_WHEN_FULL_S)
         ):
             return
+        if observer.must_wait(self._name, host) and self._waiting_count < WAITING_MAX:
+            await self._wait_for_capacity(client, host, observer)
         if not observer.on_handshake(name, self._name, host):
             client.close()
             return
@@ -155,6 +166,19 @@ class Port:
         finally:
             if not is_connected:
                 observer.on_handshake_failure(self._name, host)
+
+    async def _wait_for_capacity(self, client: socket.socket, host: str, observer: HandshakeObserver) -> None:
+        self._waiting_count += 1
+        try:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(WAITING_S):
+                    while observer.must_wait(self._name, host):  # noqa: ASYNC110
+                        await asyncio.sleep(_WAITING_POLL_S)
+        except asyncio.CancelledError:
+            client.close()
+            raise
+        finally:
+            self._waiting_count -= 1
 
     async def _hand_over_if_node(self, client: socket.socket, address: Endpoint, timeout_s: float) -> bool:
         """If the first bytes are those of a node, hand the socket over and return True."""

@@ -243,17 +243,17 @@ def _tls_ports(config: NodeConfig, auth: NodeAuth) -> "TlsPorts | None":
 
 def _port_factory(
     config: NodeConfig, net: LoopNet, tls_ports: "TlsPorts | None"
-) -> Callable[[BoundListener], SecurePort | None]:
+) -> Callable[[BoundListener], SecurePort]:
     """Return a factory for the listeners' ports.
 
     Traffic between nodes shares the inter-broker port, unless blumfeld.node.port is set.
     """
 
-    def port(listener: BoundListener) -> SecurePort | None:
+    def port(listener: BoundListener) -> SecurePort:
         nodes = net if listener is config.inter_broker_listener and config.node_bind is None else None
         if listener.tls is not None and tls_ports is not None:
             return tls_ports(listener, nodes)
-        return None if nodes is None else Port(listener.advertised.name, nodes)
+        return Port(listener.advertised.name, nodes)
 
     return port
 

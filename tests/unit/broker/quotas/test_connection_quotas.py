@@ -41,6 +41,25 @@ def test_listener_limits_apply_in_addition_to_broker_limits():
     assert "3 connections are open" in admission.rejection_reason(HERE, 0)
 
 
+@pytest.mark.parametrize(
+    ("settings", "waits"),
+    [
+        ({"max_connections": "1"}, True),
+        ({"listener_name_plaintext_max_connections": "1"}, True),
+        ({"max_connection_creation_rate": "1"}, True),
+        ({"max_connections_per_ip": "1"}, False),
+        ({"max_connections": "1", "max_connections_per_ip": "1"}, False),
+        pytest.param({}, False, id="no file descriptors"),
+    ],
+)
+def test_a_client_waits_only_at_limits_of_the_broker_or_the_listener(settings, waits):
+    admission = _connection_quotas(**settings)
+    assert not admission.must_wait(HERE, 0)
+    while _come(admission, HERE):
+        pass
+    assert admission.must_wait(HERE, 0) == waits
+
+
 def test_the_system_socket_limit_applies_regardless_of_config():
     admission = _connection_quotas()
     assert sum(_come(admission, HERE) for _ in range(200)) == 100

@@ -79,6 +79,31 @@ def test_a_node_can_connect_when_the_client_limit_is_reached(monkeypatch):
     run(scenario)
 
 
+def test_a_client_waits_at_a_limit_unless_too_many_wait(monkeypatch):
+    monkeypatch.setattr(port_module, "WAITING_MAX", 1)
+
+    async def scenario():
+        async with shared_port() as (clients, _, ask_as_client):
+            clients.full = clients.is_worth_waiting = True
+            first, second = asyncio.as_completed([ask_as_client(), ask_as_client()])
+            assert await first == b""
+            clients.full = False
+            assert await second == b"client\n"
+
+    run(scenario)
+
+
+def test_a_client_waits_only_for_a_while(monkeypatch):
+    monkeypatch.setattr(port_module, "WAITING_S", 0.01)
+
+    async def scenario():
+        async with shared_port() as (clients, _, ask_as_client):
+            clients.full = clients.is_worth_waiting = True
+            assert await ask_as_client() == b""
+
+    run(scenario)
+
+
 @pytest.mark.parametrize("first", [b"", b"PR", b"\x16\x03\x01\x02\0"])
 def test_an_unclassified_connection_is_treated_as_a_client(monkeypatch, first):
     """The client timeouts then apply to the connection."""

@@ -62,6 +62,10 @@ class FakeHandshakeObserver:
         self.warnings: asyncio.Queue[str] = asyncio.Queue()
         self.count = 0
         self.full = False
+        self.is_worth_waiting = False
+
+    def must_wait(self, listener: str, host: str) -> bool:
+        return self.full and self.is_worth_waiting
 
     def has_capacity(self, listener: str, host: str) -> bool:
         return not self.full
