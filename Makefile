@@ -36,7 +36,7 @@ UNTIMED  := $(addprefix tests/unit/,broker/coordinator broker/log broker/mainten
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help demo check test test-long console package compiled test-compiled fuzz sanitize sim new-seeds new-outages mutants e2e chaos chaos-smoke interop compose chart manifest helm bench bench-counts bench-smoke bench-tiered profile proto docs site coverage lock format clean
+.PHONY: help demo check test test-long console package compiled test-compiled fuzz sanitize sim new-seeds new-outages mutants e2e chaos chaos-smoke interop same-faults compose chart manifest helm bench bench-counts bench-smoke bench-tiered profile proto docs site coverage lock format clean
 
 help:            ## list the targets
 	@grep -hE '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 16
@@ -191,6 +191,10 @@ chaos-smoke: $(VENV)/development ## the subset of the chaos tests that runs for 
 interop: $(VENV)/development   ## test with clients in other languages, Kafka's tools, Streams and Connect; installs what it needs
 	tests/interop/install.sh
 	$(BIN)/pytest -n 3 --dist loadfile --durations 10 $(if $(PICK),-m '$(PICK)') tests/interop
+
+same-faults: $(VENV)/development ## take all clients through the states in which we differ from Apache Kafka, and compare
+	tests/interop/install.sh
+	$(BIN)/pytest -m long tests/interop/test_same_faults.py
 
 compose: $(VENV)/development   ## docker-compose: three containers, one killed under load; Testcontainers; PICK=java COMPILED=1
 	PYTHON=$(BIN)/python BLUMFELD_COMPILE=$(if $(COMPILED),1,0) deploy/test-compose.sh

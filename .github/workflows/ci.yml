@@ -69,10 +69,12 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: ["new-seeds JOBS=4", "new-outages JOBS=4", "mutants", "sanitize FUZZ=1", "fuzz FOR=20"]
+        target: ["new-seeds JOBS=4", "new-outages JOBS=4", "mutants", "sanitize FUZZ=1", "fuzz FOR=20", "same-faults"]
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
         with:
           python-version: "3.11"
+      - if: matrix.target == 'same-faults'
+        run: sudo apt-get update -qq && sudo apt-get install -y -qq --no-install-recommends kcat
       - run: make ${{ matrix.target }}

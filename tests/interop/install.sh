@@ -66,7 +66,7 @@ seaweedfs() {
 go_clients() {
   # The flags leave out inlining and debug information, which take a third of the time of the build.
   cd "$SOURCES/go" && GOGC=400 GOFLAGS="${GOFLAGS:-} $(cat flags)" go build -o "$TOOLS/go/" \
-    ./franz ./sarama ./franzmember ./franzschemas ./franzshare ./saramamember
+    ./franz ./sarama ./franzcaller ./franzmember ./franzschemas ./franzshare ./saramacaller ./saramamember
 }
 
 js_client() {

@@ -31,6 +31,8 @@ class SlowNetwork:
         self._relayed: dict[int, int] = {}
         #: The bytes forwarded in both directions.
         self.passed = 0
+        #: API key -> how much longer its requests take.
+        self.request_delays_s: dict[int, float] = {}
 
     @property
     def bootstrap(self) -> str:
@@ -84,6 +86,7 @@ class SlowNetwork:
         while True:
             frame = await _read_frame(reader)
             header = decode_request_header(frame)
+            await asyncio.sleep(self.request_delays_s.get(header.api_key, 0))
             if header.api_key in (METADATA.key, FIND_COORDINATOR.key):
                 in_flight[header.correlation_id] = (header.api_key, header.api_version)
             await self._drip(len(frame).to_bytes(_SIZE_BYTES, "big") + frame, writer)
