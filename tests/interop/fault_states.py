@@ -72,6 +72,7 @@ def go_through(
     With `expected` outcomes, it waits long for the successes that they promise, and not for any others.
     """
     names = {client: f"{client}-{next(_NUMBERS)}" for client in clients}
+    cluster.restore()
     cluster.create_topics(*names.values())
     cluster.restore()
     with ExitStack() as stack:
@@ -99,7 +100,6 @@ def go_through(
         assert not left, {key: calls[key][0].errors(calls[key][1])[-1:] for key in left}
         for caller, call in calls.values():
             caller.results[call].clear()
-        stack.callback(cluster.restore)
         delays_s[TXN_OFFSET_COMMIT.key] = state.offsets_delay_s
         state.enter(cluster)
         time.sleep(state.settle_s)

@@ -19,6 +19,8 @@ from tests.interop.twin_cluster import running_twin_cluster
 RECORDED = Path(__file__).with_name("kafka_outcomes.json")
 #: For every change: states without a choice of brokers that matters, and the clients that repeat the fewest requests.
 SAMPLE = {"offsets are late": ("kafkajs", "confluent-kafka"), "the controller is down": ("kafkajs", "kafka-python")}
+#: A broker that may have been replaced stops coordinating, as its offsets may be old. aiokafka then fails a commit.
+ACCEPTED = {("a broker survives alone", "aiokafka consume"): "fails"}
 
 
 @pytest.fixture(scope="module")
@@ -32,6 +34,7 @@ def worse_than_kafka(cluster, state, clients):
     for client in clients:
         need(CLIENTS[client].missing())
     expected = json.loads(RECORDED.read_text())[state]
+    expected |= {key: outcome for (where, key), outcome in ACCEPTED.items() if where == state}
     outcomes = go_through(cluster, STATES[state], clients, expected)
     return {key: each for key, each in outcomes.items() if OUTCOMES.index(each.name) > OUTCOMES.index(expected[key])}
 

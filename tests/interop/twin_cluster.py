@@ -85,9 +85,12 @@ class TwinCluster:
         controller, to_controller, clients_1, nodes_1, to_nodes_1, clients_2, nodes_2 = range(first, first + 7)
         self.relays = (Relay(to_controller, controller), Relay(to_nodes_1, nodes_1))
         self.bootstrap = f"127.0.0.1:{clients_1},127.0.0.1:{clients_2}"
-        self._write(CONTROLLER, controller, {"process.roles": "controller", "listeners": _at("CONTROLLER", controller)})
-        self._write(FIRST, to_controller, _broker(clients_1, nodes_1, to_nodes_1))
-        self._write(SECOND, controller, _broker(clients_2, nodes_2, nodes_2))
+        # Blumfeld's brokers also try the address that the controller reports, so that must be the relay's too. Its
+        # port may differ from the listener's only if its host does.
+        own = {"process.roles": "controller", "listeners": _at("CONTROLLER", controller)}
+        self._write(CONTROLLER, f"localhost:{to_controller}", own)
+        self._write(FIRST, f"127.0.0.1:{to_controller}", _broker(clients_1, nodes_1, to_nodes_1))
+        self._write(SECOND, f"127.0.0.1:{controller}", _broker(clients_2, nodes_2, nodes_2))
 
     def start(self, *node_ids: int) -> None:
         """Start those of the nodes that are down, without waiting for them."""
@@ -148,11 +151,11 @@ class TwinCluster:
     def _properties(self, node_id: int) -> Path:
         return self.directory / f"node-{node_id}.properties"
 
-    def _write(self, node_id: int, controller_port: int, own: dict[str, str]) -> None:
+    def _write(self, node_id: int, controller: str, own: dict[str, str]) -> None:
         settings = {
             "node.id": node_id,
             "log.dirs": self.directory / f"data-{node_id}",
-            "controller.quorum.voters": f"{CONTROLLER}@127.0.0.1:{controller_port}",
+            "controller.quorum.voters": f"{CONTROLLER}@{controller}",
             "controller.listener.names": "CONTROLLER",
             "listener.security.protocol.map": "CLIENTS:PLAINTEXT,NODES:PLAINTEXT,CONTROLLER:PLAINTEXT",
             "auto.create.topics.enable": "false",
