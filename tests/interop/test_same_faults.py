@@ -1,10 +1,11 @@
 """No call of any client fails, waits or breaks only with Blumfeld, in the states in which it differs from Apache Kafka.
 
-Kafka's outcomes are recorded in kafka_outcomes.json. `python -m tests.interop.test_same_faults` runs Kafka again, and
-keeps the worse outcome of each call, because clients choose their brokers at random. Delete the file to start anew.
+Kafka's outcomes are recorded in kafka_outcomes.json. `python -m tests.interop.test_same_faults [STATE...]` runs Kafka
+again, and keeps the worse outcome of each call, because clients choose their brokers at random.
 """
 
 import json
+import sys
 import tempfile
 from pathlib import Path
 
@@ -19,8 +20,11 @@ from tests.interop.twin_cluster import running_twin_cluster
 RECORDED = Path(__file__).with_name("kafka_outcomes.json")
 #: For every change: states without a choice of brokers that matters, and the clients that repeat the fewest requests.
 SAMPLE = {"offsets are late": ("kafkajs", "confluent-kafka"), "the controller is down": ("kafkajs", "kafka-python")}
-#: A broker that may have been replaced stops coordinating, as its offsets may be old. aiokafka then fails a commit.
-ACCEPTED = {("a broker survives alone", "aiokafka consume"): "fails"}
+#: The known costs of a broker that may have been replaced; docs/protocol.md explains them.
+ACCEPTED = {
+    "a broker survives alone": {"aiokafka consume": "fails"},
+    "a broker is cut off": {"kcat consume": "fails", "kcat transact": "fails", "sarama transact": "fails"},
+}
 
 
 @pytest.fixture(scope="module")
@@ -33,8 +37,7 @@ def worse_than_kafka(cluster, state, clients):
     """Return the calls whose outcome is worse than with Kafka."""
     for client in clients:
         need(CLIENTS[client].missing())
-    expected = json.loads(RECORDED.read_text())[state]
-    expected |= {key: outcome for (where, key), outcome in ACCEPTED.items() if where == state}
+    expected = json.loads(RECORDED.read_text())[state] | ACCEPTED.get(state, {})
     outcomes = go_through(cluster, STATES[state], clients, expected)
     return {key: each for key, each in outcomes.items() if OUTCOMES.index(each.name) > OUTCOMES.index(expected[key])}
 
@@ -56,16 +59,16 @@ def test_no_call_always_fares_worse_than_with_kafka(cluster, state):
     assert worse == {}
 
 
-def record():
+def record(names):
     recorded = json.loads(RECORDED.read_text()) if RECORDED.exists() else {}
     with tempfile.TemporaryDirectory() as directory, running_twin_cluster(Path(directory), is_kafka=True) as kafka:
-        for name, state in STATES.items():
+        for name in names:
             known = recorded.setdefault(name, {})
-            for key, outcome in go_through(kafka, state, COMMANDS).items():
+            for key, outcome in go_through(kafka, STATES[name], COMMANDS).items():
                 known[key] = max(outcome.name, known.get(key, OUTCOMES[0]), key=OUTCOMES.index)
                 print(f"{name}: {key} {outcome.name}", *outcome.errors, flush=True)
             RECORDED.write_text(json.dumps(recorded, indent=1) + "\n")
 
 
 if __name__ == "__main__":
-    record()
+    record(sys.argv[1:] or STATES)
