@@ -517,7 +517,9 @@ class BrokerServer:
             tiering=self._tiering,
             store_wait_ms=lambda: self._live.integer("remote.fetch.max.wait.ms"),
             host_clock=clock.host,
-            notices=lambda: find_notices(replicas, witnesses, polling.unreachable, self._live),
+            notices=lambda: find_notices(
+                replicas, witnesses, polling.unreachable, self._live, has_no_inodes=maintenance.has_no_inodes
+            ),
         )
         self._offset_reports = OffsetReports(
             net=self._net, broker_id=config.node_id, replicas=replicas, coordinator_apis=coordinator_apis

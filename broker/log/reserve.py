@@ -9,10 +9,15 @@ from cluster.storage import FREE_BYTES_MIN, RESERVE_FILE, free_deleted_segments
 
 #: The reserve is limited to the disk's size divided by this number.
 _DISK_FRACTION: Final = 8
+#: The free inodes that a broker needs to go on, enough for a few new segments.
+FREE_INODES_MIN: Final = 32
 
 
 class DiskReserve:
-    """The reserve of one log directory. With `size_bytes` 0 there is none."""
+    """The reserve of one log directory. With `size_bytes` 0 there is none.
+
+    Some file systems, such as ZFS, hold no space for a file. The reserve is then a margin of free space.
+    """
 
     def __init__(self, disk: Disk, size_bytes: int) -> None:
         self._disk = disk
@@ -21,17 +26,23 @@ class DiskReserve:
 
     @property
     def held_bytes(self) -> int:
-        return self._disk.file_size(RESERVE_FILE) if self._disk.exists(RESERVE_FILE) else 0
+        return self._disk.allocated_bytes(RESERVE_FILE) if self._disk.exists(RESERVE_FILE) else 0
 
     def hold(self) -> bool:
         """Allocate the reserve unless that has been done. Return False if the disk is too full for it."""
         disk, size = self._disk, self._size_bytes
-        if self._is_in_use or self.held_bytes == size:
+        if self._is_in_use:
             return True
-        self.release()
+        is_present = disk.exists(RESERVE_FILE) and disk.file_size(RESERVE_FILE) == size
+        if is_present and 2 * self.held_bytes >= size:
+            return True
+        if not is_present:
+            self.release()
         if size and disk.free_bytes() < size + FREE_BYTES_MIN:
             free_deleted_segments(disk)
-        return not size or (disk.free_bytes() >= size + FREE_BYTES_MIN and disk.allocate(RESERVE_FILE, size))
+            if disk.free_bytes() < size + FREE_BYTES_MIN:
+                return False
+        return not size or is_present or disk.allocate(RESERVE_FILE, size)
 
     def release(self) -> bool:
         """Free the reserved space, and return whether there was any."""
@@ -55,4 +66,9 @@ class DiskReserve:
         """Return whether a full disk has regained enough space for the reserve, and as much again for records."""
         needed = self._size_bytes + max(self._size_bytes, FREE_BYTES_MIN)
         # Check the free bytes first: `has_capacity` allocates a file, which briefly takes space the controller needs.
-        return self._disk.free_bytes() >= needed and self._disk.has_capacity(needed)
+        return self._disk.free_bytes() >= needed and not lacks_inodes(self._disk) and self._disk.has_capacity(needed)
+
+
+def lacks_inodes(disk: Disk) -> bool:
+    free, total = disk.inodes()
+    return bool(total) and free < FREE_INODES_MIN

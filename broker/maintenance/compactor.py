@@ -4,8 +4,9 @@ On a busy disk, a short pass spends most of its time waiting for syncs. So a few
 while the others wait for the disk. Together they get the memory and the share of the event loop of a single pass.
 
 A pass writes new segments before it frees the old ones, and may use half of the free space for that, or nearly all on a
-full disk. So an active segment is rolled before it outgrows the free space. While the disk is short of space, the log
-with the most dirty bytes is compacted first, whatever its dirty ratio, and with its active segment.
+full disk. So an active segment is rolled before it outgrows the free space (`rolling.py`). While the disk is short of
+space, the log with the most dirty bytes is compacted first, whatever its dirty ratio, and expired tombstones go
+even if nothing is dirty. On a full disk, the records behind an open transaction are compacted too.
 """
 
 import asyncio
@@ -16,14 +17,14 @@ from typing import NamedTuple
 
 from broker.agreement.witnesses import Witnesses
 from broker.clocks import AgreedTime
-from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
+from broker.log.cleaner.cleaner import CompactionPass, clean_part_of, dirty_part_of, part_with_open_transactions
 from broker.log.cleaner.offset_map import ENTRY_BYTES, OffsetMap
 from broker.log.cleaner.policy import DirtyPart
 from broker.log.config import LONG_MAX
 from broker.log.integrity import lacks_derived_state
 from broker.log.log_dir import LogDir
 from broker.log.partition_log import PartitionLog
-from broker.maintenance import ageing
+from broker.maintenance import rolling
 from broker.maintenance.pacing import Pacer, SharedPacer
 from broker.replication.cached_reads import when_cached
 from broker.replication.flusher import Flusher
@@ -43,9 +44,10 @@ PASSES_MAX = 3
 #: The most that a short pass reads. This also limits the disk space for its new segments.
 SHORT_PASS_BYTES = 128 * 2**20
 
-#: While the disk is short of space but not full, a log is due at this dirty ratio, and with at least this many bytes.
+#: While the disk is short of space but not full, a log is due at this dirty ratio.
 SHORT_DIRTY_RATIO = 0.1
-ROLL_BYTES_MIN = 64 * 1024
+#: How long a pass for expired tombstones waits after one that had to keep some, as for a follower.
+PURGE_RETRY_MS = 30_000
 
 #: See `Compactor.request`.
 RequestCompaction = Callable[[Partition, int], int]
@@ -78,6 +80,10 @@ class Compactor:
         self._failed: dict[PartitionLog, int] = {}
         #: The logs whose last pass did not fit, each with the bytes that it could use. Another amount ends the wait.
         self._too_large: dict[PartitionLog, int] = {}
+        #: The wall time from which a pass can remove tombstones or markers of a log. Before its first pass, that is 0.
+        self._purge_ms: dict[PartitionLog, int] = {}
+        #: The end offset of each log's last pass over open transactions, since the disk is full.
+        self._unstable_ends: dict[PartitionLog, int] = {}
         self._free_bytes = LONG_MAX
         #: The free bytes when the logs were last looked at, or 0.
         self._checked_free_bytes = 0
@@ -135,6 +141,9 @@ class Compactor:
             for each, then in self._too_large.items()
             if 4 * abs(self._usable_bytes() - then) <= then and not each.closed
         }
+        self._purge_ms = {each: due_ms for each, due_ms in self._purge_ms.items() if not each.closed}
+        if not self._replicas.is_disk_full:
+            self._unstable_ends.clear()
         for partition in self._replicas.partitions():
             if self._may_be_due(partition.log):
                 found = await self._due_part(partition)
@@ -150,13 +159,7 @@ class Compactor:
     def _may_be_due(self, each: PartitionLog) -> bool:
         if not each.config.compacted or each in self._failed or each in self._too_large:
             return False
-        return len(each.segments) > 1 or _has_deadline(each) or self._must_roll_for_space(each)
-
-    def _must_roll_for_space(self, each: PartitionLog) -> bool:
-        size = each.segments.active.size
-        if size < ROLL_BYTES_MIN:
-            return False
-        return 4 * size > self._free_bytes or (self._is_short_of_space and size >= SHORT_DIRTY_RATIO * each.size_bytes)
+        return len(each.segments) > 1 or _has_deadline(each)
 
     async def _compact_if_due(self, partition: Partition, map_bytes: int, passes: int) -> bool:
         # The log may have changed while the others were looked at.
@@ -179,11 +182,12 @@ class Compactor:
         return None
 
     def _roll_if_due(self, each: PartitionLog, requested: int) -> None:
-        if each.segments.active.base_offset < requested <= each.log_end_offset or self._must_roll_for_space(each):
+        if each.segments.active.base_offset < requested <= each.log_end_offset:
             each.roll()
         elif _has_deadline(each):
             each.note_arrivals()
-            ageing.roll_if_old(each)
+            if rolling.is_old(each):
+                each.roll()
 
     def _find_due(self, partition: Partition, time: AgreedTime, requested: int) -> _Due | None:
         if not _may_compact(partition):
@@ -191,10 +195,20 @@ class Compactor:
         each, is_short = partition.log, self._is_short_of_space
         # Full disks stop replication, so the end of the newest segment may never be committed.
         dirty = dirty_part_of(each, time=time, high_watermark=each.high_watermark, within_segments=is_short)
-        if dirty is None:
-            return None
-        frees_space = is_short and (self._replicas.is_disk_full or dirty.ratio >= SHORT_DIRTY_RATIO)
-        return _Due(partition, dirty, time) if requested or frees_space or dirty.is_due(each.config) else None
+        part = self._part_for_space(each, dirty, time) if is_short else None
+        if part is None and dirty is not None and (requested or dirty.is_due(each.config)):
+            part = dirty
+        return None if part is None else _Due(partition, part, time)
+
+    def _part_for_space(self, each: PartitionLog, dirty: DirtyPart | None, time: AgreedTime) -> DirtyPart | None:
+        """Return the part whose pass may free space on a disk that is short of it."""
+        is_full = self._replicas.is_disk_full
+        unstable = part_with_open_transactions(each, time) if is_full else None
+        if unstable is not None and unstable.end_offset != self._unstable_ends.get(each):
+            return unstable
+        if dirty is not None and (is_full or dirty.ratio >= SHORT_DIRTY_RATIO):
+            return dirty
+        return (dirty or clean_part_of(each)) if self._purge_ms.get(each, 0) <= time.earliest_ms else None
 
     async def _compact(self, due: _Due, map_bytes: int, passes: int) -> bool:
         """Compact one log beside `passes` - 1 others, and return whether another pass may follow at once."""
@@ -221,6 +235,12 @@ class Compactor:
             return False
         finally:
             compaction.abandon()
+        if dirty.open_transactions and not compaction.lacked_space:
+            self._unstable_ends[partition_log] = dirty.end_offset
+        is_overdue = compaction.next_purge_ms <= time.earliest_ms
+        self._purge_ms[partition_log] = time.earliest_ms + PURGE_RETRY_MS if is_overdue else compaction.next_purge_ms
+        # The replaced files may stay for a while.
+        self._free_bytes -= 0 if compaction.frees_at_once else compaction.bytes_written
         if compaction.lacked_space:
             if compaction.bytes_written >= compaction.bytes_before:
                 self._too_large[partition_log] = usable_bytes

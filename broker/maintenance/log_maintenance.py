@@ -7,6 +7,7 @@ import logging
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextlib import suppress
 from functools import partial
+from itertools import islice
 from typing import Any
 
 from broker.agreement.polling import INTERVAL_MS
@@ -15,8 +16,8 @@ from broker.clocks import AgreedTime
 from broker.log import names
 from broker.log.log_dir import VANISHED, LogDir
 from broker.log.partition_log import PartitionLog
-from broker.log.reserve import DiskReserve
-from broker.maintenance import ageing
+from broker.log.reserve import DiskReserve, lacks_inodes
+from broker.maintenance import rolling
 from broker.maintenance.catalog_writer import CatalogWriter
 from broker.maintenance.compactor import Compactor
 from broker.maintenance.file_remover import FileRemover
@@ -44,6 +45,8 @@ IDLE_FLUSH_BATCH = 200
 QUIET_FLUSH_BATCH = 50
 #: How many logs have their files open at a time during the shutdown flush.
 SHUTDOWN_SYNC_BATCH = 256
+#: How many logs are rolled for space in one tick.
+ROLLS_MAX = 50
 #: How often to check for changes of replicas that were deferred.
 DEFERRED_INTERVAL_MS = 50
 #: How soon retention and the expiry of producers are tried again without an agreed time.
@@ -70,6 +73,7 @@ class LogMaintenance:
         self._reserve = reserve
         #: Whether the disk was full or nearly full at the last tick.
         self.is_short_of_space = False
+        self.has_no_inodes = False
         self._flusher = flusher
         logs.catalog.run_by(clock.now_ms)
         self._catalog = CatalogWriter(logs, clock)
@@ -221,6 +225,8 @@ class LogMaintenance:
             try:
                 free_bytes = disk.free_bytes() + self._logs.files.deleted_segments.size_bytes
                 self.is_short_of_space = self._replicas.is_disk_full or is_nearly_full(free_bytes, disk.size_bytes())
+                self.has_no_inodes = lacks_inodes(disk)
+                self._roll_for_space(free_bytes)
                 self.compactor.on_space(free_bytes, is_short=self.is_short_of_space)
             except OSError as error:
                 self._replicas.on_storage_error(error)
@@ -228,9 +234,23 @@ class LogMaintenance:
             for partition in self._replicas.partitions() if self.is_short_of_space else ():
                 time = self._witnesses.time_for(partition.image)
                 if not partition.log.closed:
-                    reclaim = reclaim_space(self._logs, partition, time, self._reserve, self._flusher, self._clock)
+                    is_full = self._replicas.is_disk_full
+                    reclaim = reclaim_space(
+                        partition, time, self._reserve, self._flusher, self._clock, is_disk_full=is_full
+                    )
                     await self._reporting_errors(reclaim)
                 await pacer.step()
+
+    def _roll_for_space(self, free_bytes: int) -> None:
+        is_short, is_full = self.is_short_of_space, self._replicas.is_disk_full
+        if self.has_no_inodes or (not is_short and free_bytes > rolling.AMPLE_BYTES):
+            return
+        logs = (each.log for each in self._replicas.partitions() if each.role is not None and each.tiers.remote is None)
+        due = (
+            each for each in logs if rolling.takes_needed_space(each, free_bytes, is_short=is_short, is_full=is_full)
+        )
+        for each in islice(due, ROLLS_MAX):
+            each.roll()
 
     async def sync_empty_segments(self) -> None:
         """After a crash, an empty active segment must be synced before its first append, which would block for that."""
@@ -287,7 +307,8 @@ def _apply_retention(partition: Partition, time: AgreedTime | None) -> None:
         return
     if time is not None:
         partition.apply_retention(time)
-        ageing.roll_if_old(partition.log)
+        if rolling.is_old(partition.log):
+            partition.log.roll()
     partition.log.delete_all_below_start()
 
 

@@ -40,7 +40,12 @@ _UNKNOWN: Final = Notice("of a cause that is unknown here", "see the broker's lo
 
 
 def find_notices(
-    replicas: ReplicaManager, witnesses: Witnesses, unreachable: Iterable[int], properties: BrokerProperties
+    replicas: ReplicaManager,
+    witnesses: Witnesses,
+    unreachable: Iterable[int],
+    properties: BrokerProperties,
+    *,
+    has_no_inodes: bool,
 ) -> Steps[list[Notice]]:
     broker_id = witnesses.broker_id
     links = [
@@ -53,7 +58,11 @@ def find_notices(
     ]
     differences = [Notice(text, SAME_VALUE_CURE) for text in witnesses.differences()]
     overdue = yield from _find_overdue(broker_id, replicas.partitions(), witnesses, properties)
-    return [*links, *differences, *overdue]
+    inodes = Notice(
+        f"the disk of broker {broker_id} has no inodes left for new files",
+        "delete topics or other files on that file system, or move the broker to one with more inodes",
+    )
+    return [*links, *differences, *overdue, *[inodes] * has_no_inodes]
 
 
 def _find_overdue(

@@ -5,13 +5,10 @@ newest records are never replicated, and they would keep a whole segment on the 
 """
 
 from contextlib import closing, nullcontext, suppress
-from functools import partial
 
 from broker.clocks import AgreedTime
-from broker.log import names
 from broker.log.catalog.entry import Damage
 from broker.log.deletion import delete, reasons
-from broker.log.log_dir import LogDir
 from broker.log.partition_log import PartitionLog
 from broker.log.reserve import DiskReserve
 from broker.log.storage.segment import Segment
@@ -20,19 +17,25 @@ from broker.maintenance.step_runner import LogChanged, StepRunner
 from broker.replication.flusher import Flusher
 from broker.replication.partition import Partition
 from cluster.seams import Clock
-from cluster.storage import free_files
+from cluster.storage import FREE_BYTES_MIN
 
 #: The start of a segment is cut off only if that frees at least this much.
 TRIM_BYTES_MIN = 64 * 1024
 
 
 async def reclaim_space(
-    logs: LogDir, partition: Partition, time: AgreedTime | None, reserve: DiskReserve, flusher: Flusher, clock: Clock
+    partition: Partition,
+    time: AgreedTime | None,
+    reserve: DiskReserve,
+    flusher: Flusher,
+    clock: Clock,
+    *,
+    is_disk_full: bool,
 ) -> None:
     """Apply retention to one log if there is a `time`, and remove its deleted records from the disk. Raises OSError."""
     log = partition.log
     if time is not None:
-        partition.apply_retention(time, within_segments=True)
+        partition.apply_retention(time, within_segments=True, is_disk_full=is_disk_full)
     log.delete_all_below_start()
     first = log.segments.first
     found = first.locate(log.log_start_offset) if first.base_offset < log.log_start_offset and first.size else None
@@ -40,9 +43,10 @@ async def reclaim_space(
         return
     position, kept = found
     remaining = first.size - position
-    # The remaining records are copied, which must leave space for the metadata.
-    missing_bytes = 2 * remaining - logs.disk.free_bytes()
-    if position >= max(TRIM_BYTES_MIN, remaining) and missing_bytes <= reserve.held_bytes:
+    # The remaining records are copied, which must leave space for the metadata and for appends.
+    spared_bytes = min(remaining, FREE_BYTES_MIN) if is_disk_full else remaining
+    missing_bytes = remaining + spared_bytes - log.files.disk.free_bytes()
+    if position >= max(TRIM_BYTES_MIN, 0 if is_disk_full else remaining) and missing_bytes <= reserve.held_bytes:
         with reserve.used() if missing_bytes > 0 else nullcontext(), suppress(LogChanged):
             await _cut_start(log, first, kept.base_offset, StepRunner(log, [first], flusher, clock))
 
@@ -65,5 +69,4 @@ async def _cut_start(log: PartitionLog, first: Segment, offset: int, runner: Ste
             writer.segment.txn_index.rewrite([each for each in aborted if each.last_offset >= base_offset])
         await runner.run(writer.finish(first.next_offset))
         await delete.by_replacement(log, [first], [writer.segment], reasons.AlreadyDeleted()).wait()
-    disk, removed = log.files.disk, first.path(names.LOG_SUFFIX) + names.DELETED_SUFFIX
-    await disk.start(partial(free_files, disk, log.directory, [removed])).wait()
+    await delete.free_replaced(log, [first]).wait()

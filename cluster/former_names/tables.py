@@ -127,6 +127,7 @@ MOVED: Final = {
     "broker.log_keeper": "broker.maintenance.log_maintenance",
     "broker.login_desk": "broker.network.sasl_session",
     "broker.logins": "broker.network.sasl_setup",
+    "broker.maintenance.ageing": "broker.maintenance.rolling",
     "broker.maintenance.file_watch": "broker.maintenance.repair.file_watch",
     "broker.maintenance.lost_ranges": "broker.maintenance.repair.ranges",
     "broker.maintenance.peer_clocks": "broker.agreement.polling",

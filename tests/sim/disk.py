@@ -696,6 +696,9 @@ class SimDisk:
         self.open(path, create=True)._inode.allocated = size
         return True
 
+    def allocated_bytes(self, path: str) -> int:
+        return self.file_size(path)
+
     def has_capacity(self, size: int) -> bool:
         return size <= self.free_bytes()
 

@@ -12,7 +12,7 @@ from client.admin.cluster import ElectionType
 from client.consumer.consumer import Consumer
 from client.producer.producer import Producer
 from cluster.ids import TopicPartition
-from cluster.metadata.releases import V0_8
+from cluster.metadata.releases import CURRENT, V0_8
 from controller import brokers
 from tests.guarantees.rows import NODES, started
 from tests.sim.test_guarantees import Site
@@ -129,7 +129,7 @@ def incarnations(site):
 @pytest.mark.parametrize("has_earlier_controller", [False, True])
 def test_brokers_resume_without_a_restart_unless_a_node_runs_an_earlier_release(monkeypatch, has_earlier_controller):
     if has_earlier_controller:
-        monkeypatch.setattr(brokers, "V0_8", V0_8._replace(rules=V0_8.rules + 1))
+        monkeypatch.setattr(brokers, "V0_8", V0_8._replace(rules=CURRENT.rules + 1))
 
     async def story(site):
         await fill_disks(site)
@@ -188,8 +188,8 @@ async def latest_values(site, key=KEY):
     return latest
 
 
-def small_disks(size_bytes):
-    site = Site(seed=2)
+def small_disks(size_bytes, settings=()):
+    site = Site(seed=2, settings=settings)
     for machine in site.world.machines.values():
         machine.media["broker"].health.capacity, machine.disk_trouble_until_s = size_bytes, math.inf
     return site

@@ -32,13 +32,39 @@ def dirty_part_of(
     log: PartitionLog, *, time: AgreedTime, high_watermark: int, within_segments: bool = False
 ) -> DirtyPart | None:
     """Return the part of `log` that may be compacted now, or None."""
+    return _find_part(log, time, log.last_stable_offset(high_watermark), within_segments=within_segments)
+
+
+def clean_part_of(log: PartitionLog) -> DirtyPart | None:
+    """Return an empty dirty part, whose pass removes only the expired tombstones and markers."""
+    end_offset = log.clean_end_offset
+    clean_bytes = sum(each.size for each in log.segments if not each.active and each.base_offset < end_offset)
+    is_valid = clean_bytes and log.log_start_offset < end_offset <= log.last_stable_offset(log.high_watermark)
+    return DirtyPart(end_offset, end_offset, clean_bytes, 0, overdue=True) if is_valid else None
+
+
+def part_with_open_transactions(log: PartitionLog, time: AgreedTime) -> DirtyPart | None:
+    """Return the dirty part up to the high watermark, or None unless a transaction is open in it.
+
+    Differs from Kafka, which compacts nothing above the last stable offset. On a full disk the marker would wait for
+    space, and the space for the marker. The first offsets of the open transactions divide the part into sections. The
+    last stable offset never stops inside a section, so no reader notices if each is compacted as a log of its own.
+    """
+    part = _find_part(log, time, log.high_watermark, within_segments=True)
+    if part is None:
+        return None
+    unstable = tuple([each for each in log.producers.unstable_transactions() if each[0] < part.end_offset])
+    return part._replace(open_transactions=unstable) if unstable else None
+
+
+def _find_part(log: PartitionLog, time: AgreedTime, stable_offset: int, *, within_segments: bool) -> DirtyPart | None:
     start_offset = log.clean_end_offset
     return find_dirty_part(
         [info for _, info in _sealed_segments(log, time)],
         log.config,
         now_ms=time.earliest_ms,
         start_offset=start_offset if log.log_start_offset <= start_offset <= log.log_end_offset else 0,
-        stable_offset=log.last_stable_offset(high_watermark),
+        stable_offset=stable_offset,
         within_segments=within_segments,
     )
 
@@ -84,7 +110,7 @@ class CompactionPass:
     """One compaction pass over `dirty`. `latest` is an empty offset map, whose capacity limits how far the pass
     gets. Tombstones and markers from `purge_limit` on are kept, because a follower still has to fetch them.
 
-    No new segment takes more than `space_bytes`. A segment of which more would remain is left as it is.
+    The pass takes at most `space_bytes` of the disk at any time. A segment of which more would remain is left as it is.
     """
 
     def __init__(
@@ -100,7 +126,8 @@ class CompactionPass:
         self._purge_limit = purge_limit
         self._log = log
         self._dirty = dirty
-        self._latest = latest
+        #: A map for each section of `dirty` that was read.
+        self._latest = [latest]
         self._time = time
         self._layout_version = log.layout_version
         self._writer: SegmentWriter | None = None
@@ -111,6 +138,10 @@ class CompactionPass:
         self.completed = False
         #: Whether a segment was left for lack of space. The log then stays dirty.
         self.lacked_space = False
+        #: The earliest delete horizon of the tombstones and markers that remain.
+        self.next_purge_ms = LONG_MAX
+        #: Whether the replaced files are emptied at once, and do not stay for file.delete.delay.ms.
+        self.frees_at_once = False
 
     def steps(self) -> Iterator[Step]:
         """Compact in steps. The caller may do anything between two steps.
@@ -135,7 +166,7 @@ class CompactionPass:
         yield SyncDue(jobs=log.files.deferred(log.directory))
         sealed = [entry for entry in _sealed_segments(log, self._time) if entry[1].base_offset < self._dirty.end_offset]
         yield from self._build_map(sealed)
-        end_offset = self._latest.end_offset
+        end_offset = self._latest[-1].end_offset
         selected = [entry for entry in sealed if entry[1].base_offset < end_offset]
         rewriter = Rewriter(
             latest=self._latest,
@@ -146,21 +177,23 @@ class CompactionPass:
             keeps_keyless=log.config.keeps_keyless,
             # A log that is being fetched anew must keep the purge of its leader.
             purge_limit=self._purge_limit if log.log_end_offset >= log.purge.offset else 0,
-            stable_offset=self._dirty.end_offset,
+            part=self._dirty,
         )
+        self.frees_at_once = sum(each.size for _, each in selected) > self._space_bytes
         info = [each._replace(index_bytes=segment.index_file_bytes) for segment, each in selected]
         at = 0
         for count in group_segments(info, log.config, self._space_bytes):
             old = selected[at : at + count]
             yield from self._replace([segment for segment, _ in old], old[-1][1].next_offset, rewriter)
             at += count
+        self.next_purge_ms = rewriter.next_purge_ms
         if not self.lacked_space:
-            log.set_clean_end(end_offset)
+            log.set_clean_end(self._latest[0].end_offset)
 
     # --- Building the offset map
 
     def _build_map(self, sealed: Sequence[tuple[Segment, SealedSegment]]) -> Iterator[Step]:
-        latest, start_offset = self._latest, self._dirty.start_offset
+        latest, start_offset = self._latest[0], self._dirty.start_offset
         latest.end_offset = start_offset
         transactions = TransactionTracker(self._log.aborted_transactions(start_offset, self._dirty.end_offset))
         for segment, info in [entry for entry in sealed if entry[1].next_offset > start_offset]:
@@ -173,7 +206,9 @@ class CompactionPass:
                     continue
                 if latest.full or header.next_offset > self._dirty.end_offset:
                     return
-                if not header.is_control and not transactions.on_data(header):
+                while len(self._latest) <= self._dirty.section_of(header.base_offset):
+                    self._latest.append(latest := latest.following())
+                if not (header.is_control or transactions.on_data(header) or self._dirty.is_undecided(header)):
                     yield from self._map_keys(header, data)
                 latest.end_offset = header.next_offset
             # A segment that was copied from a compacted replica may end in a gap, and would stay dirty for ever.
@@ -185,7 +220,7 @@ class CompactionPass:
         except KafkaError:
             # A batch that cannot be decompressed is kept, and does not supersede any key.
             return
-        yield from self._latest.put_batch(header, payload, self._dirty.start_offset)
+        yield from self._latest[-1].put_batch(header, payload, self._dirty.start_offset)
 
     # --- Writing the new segments
 
@@ -220,9 +255,13 @@ class CompactionPass:
         purge = log.purge
         if rewriter.purged_until > old[0].base_offset:
             purge = Purge(max(purge.offset, rewriter.purged_until), max(purge.stamp + 1, self._time.latest_ms))
-        replaced = delete.by_replacement(log, old, [writer.segment], reasons.Compacted(self._latest.end_offset), purge)
+        replaced = delete.by_replacement(
+            log, old, [writer.segment], reasons.Compacted(self._latest[-1].end_offset), purge
+        )
         self._layout_version = log.layout_version
         yield SyncDue(jobs=(replaced,))
+        if self.frees_at_once:
+            yield SyncDue(jobs=(delete.free_replaced(log, old),))
 
     def _read_batches(self, segment: Segment) -> Iterator[Batch | Damage | Step]:
         """Like `read_batches`, but raise LogCorrupt at any damage above the log start offset."""

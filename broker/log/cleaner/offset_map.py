@@ -45,6 +45,12 @@ class OffsetMap:
         """Return the fastest kind of map, for as many keys as fit in `size_bytes`."""
         return (CompiledOffsetMap if IS_COMPILED else OffsetMap)(max(size_bytes // ENTRY_BYTES, 1))
 
+    def following(self) -> "OffsetMap":
+        """Return an empty map that begins where this one ends, for as many keys as this one has left."""
+        following = type(self)(max(self._limit - len(self), 1))
+        following.end_offset = self.end_offset
+        return following
+
     def __len__(self) -> int:
         return len(self._latest)
 

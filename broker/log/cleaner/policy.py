@@ -3,12 +3,13 @@
 These are the rules of min.cleanable.dirty.ratio, min.compaction.lag.ms and max.compaction.lag.ms. No I/O.
 """
 
+from bisect import bisect_right
 from collections.abc import Sequence
 from typing import NamedTuple
 
 from broker.log.config import LONG_MAX, LogConfig
 from broker.log.storage.segment import RELATIVE_MAX
-from cluster.records.batch import NO_TIMESTAMP
+from cluster.records.batch import NO_TIMESTAMP, BatchHeader
 
 
 class SealedSegment(NamedTuple):
@@ -35,10 +36,23 @@ class DirtyPart(NamedTuple):
     dirty_bytes: int
     #: Whether a record is older than max.compaction.lag.ms, or a segment has a leftover empty batch.
     overdue: bool
+    #: (first offset, producer id) of the transactions that are open in the part, in ascending order. Usually none.
+    open_transactions: tuple[tuple[int, int], ...] = ()
 
     @property
     def ratio(self) -> float:
         return self.dirty_bytes / (self.clean_bytes + self.dirty_bytes)
+
+    def is_undecided(self, header: BatchHeader) -> bool:
+        """Return whether a batch belongs to one of `open_transactions`."""
+        return header.is_transactional and any(
+            producer_id == header.producer_id and first_offset <= header.base_offset
+            for first_offset, producer_id in self.open_transactions
+        )
+
+    def section_of(self, offset: int) -> int:
+        """Return how many of `open_transactions` have begun by `offset`. A key supersedes only within its section."""
+        return bisect_right(self.open_transactions, (offset, LONG_MAX))
 
     def is_due(self, config: LogConfig) -> bool:
         return self.overdue or self.ratio > config.min_cleanable_dirty_ratio

@@ -6,17 +6,19 @@ batch without remaining records is removed unless it is its producer's last, bec
 batch. No I/O; works in steps so that the caller can pause. Source: KIP-98, KIP-534.
 """
 
-from collections.abc import Generator, Mapping
+from collections.abc import Generator, Mapping, Sequence
 from typing import Final
 
 from broker.clocks import AgreedTime
 from broker.log.cleaner.offset_map import OffsetMap
+from broker.log.cleaner.policy import DirtyPart
 from broker.log.cleaner.records import KeptRecords, empty_batch, iterate_keyed, shrunk_batch
 from broker.log.cleaner.transactions import TransactionTracker
+from broker.log.config import LONG_MAX
 from broker.log.producers.state import ProducerEntry
 from broker.log.storage.txn_index import AbortedTxn
 from cluster.errors import KafkaError
-from cluster.records.batch import BatchHeader
+from cluster.records.batch import BatchHeader, parse_header
 from cluster.records.record import read_end_txn_marker, records_payload
 from cluster.seams import Buffer
 
@@ -41,22 +43,22 @@ def is_last_of_producer(producers: Mapping[int, ProducerEntry], header: BatchHea
 class Rewriter:
     """Rewrites the batches of one pass over a log. `producers` is the log's producer state.
 
-    Tombstones and markers are removed only below `purge_limit`. Batches that reach `stable_offset` stay as they are.
+    Tombstones and markers are removed only below `purge_limit`. `latest` has a map for each section that was read.
     """
 
     def __init__(
         self,
         *,
-        latest: OffsetMap,
+        latest: Sequence[OffsetMap],
         transactions: TransactionTracker,
         producers: Mapping[int, ProducerEntry],
         time: AgreedTime,
         delete_retention_ms: int,
         keeps_keyless: bool,
         purge_limit: int,
-        stable_offset: int,
+        part: DirtyPart,
     ) -> None:
-        self._stable_offset = stable_offset
+        self._part = part
         self._keeps_keyless = keeps_keyless
         self._latest = latest
         self._transactions = transactions
@@ -64,7 +66,9 @@ class Rewriter:
         self._now_ms = time.earliest_ms
         self._delete_horizon = min(time.latest_ms + delete_retention_ms, _HORIZON_MAX)
         # The keys of later tombstones are not in the map, so their older values would stay.
-        self._purge_limit = min(purge_limit, latest.end_offset)
+        self._purge_limit = min(purge_limit, latest[0].end_offset)
+        #: The earliest delete horizon of the batches that remain.
+        self.next_purge_ms = LONG_MAX
         #: The offset after the last batch that may have lost a tombstone or was a marker, or 0.
         self.purged_until = 0
         #: The transactions of the abort markers kept since the last `take_aborted`.
@@ -84,19 +88,23 @@ class Rewriter:
 
         `is_last` marks the last batch of the log. It defines the log end offset, so it is kept.
         """
-        if header.next_offset > self._stable_offset:
+        part, section = self._part, self._part.section_of(header.base_offset)
+        is_beyond = header.next_offset > part.end_offset or section >= len(self._latest)
+        if is_beyond or (section and (header.is_control or part.is_undecided(header))):
             self._track(header)
             return data
         must_keep = is_last or is_last_of_producer(self._producers, header)
         if header.is_control:
             result = self._rewrite_control(data, header)
         else:
-            result = yield from self._rewrite_data(data, header)
+            result = yield from self._rewrite_data(data, header, section)
         if result is None and must_keep:
             # Keep a marker whole: it may be the only record of the producer epoch and the coordinator epoch.
             result = data if header.record_count == 0 or header.is_control else empty_batch(header)
         if result is not data and header.record_count and self._is_past_horizon(header):
             self.purged_until = header.next_offset
+        elif result is not None:
+            self._note_horizon(header if result is data else parse_header(result))
         return result
 
     def _track(self, header: BatchHeader) -> None:
@@ -104,6 +112,10 @@ class Rewriter:
             self._transactions.on_data(header)
         elif (aborted := self._transactions.on_marker(header)[1]) is not None:
             self._aborted.append(aborted)
+
+    def _note_horizon(self, kept: BatchHeader) -> None:
+        if kept.has_delete_horizon and kept.record_count:
+            self.next_purge_ms = min(self.next_purge_ms, kept.base_timestamp)
 
     def _is_past_horizon(self, header: BatchHeader) -> bool:
         is_due = header.has_delete_horizon and self._now_ms >= header.base_timestamp
@@ -129,7 +141,7 @@ class Rewriter:
             return shrunk_batch(header, KeptRecords(payload, 1, False, record.timestamp_delta), self._delete_horizon)
         return None if self._is_past_horizon(header) else data
 
-    def _rewrite_data(self, data: Buffer, header: BatchHeader) -> Rewritten:
+    def _rewrite_data(self, data: Buffer, header: BatchHeader, section: int) -> Rewritten:
         if self._transactions.on_data(header) or header.record_count == 0:
             return None
         keeps_tombstones = not self._is_past_horizon(header)
@@ -137,7 +149,7 @@ class Rewriter:
             payload = records_payload(data, header)
         except KafkaError:
             return data
-        kept = yield from self._latest.keep_latest(
+        kept = yield from self._latest[section].keep_latest(
             header, payload, keeps_tombstones=keeps_tombstones, keeps_keyless=self._keeps_keyless
         )
         if kept is None:
@@ -145,7 +157,9 @@ class Rewriter:
             return data
         if not kept.record_count:
             return None
-        horizon = self._delete_horizon if kept.has_tombstones and not header.has_delete_horizon else _NO_HORIZON
+        # A tombstone behind an open transaction has not removed the older values of its key yet.
+        starts_horizon = kept.has_tombstones and not header.has_delete_horizon and not section
+        horizon = self._delete_horizon if starts_horizon else _NO_HORIZON
         if kept.record_count == header.record_count and horizon == _NO_HORIZON:
             return data
         return shrunk_batch(header, kept, header.base_timestamp if header.has_delete_horizon else horizon)

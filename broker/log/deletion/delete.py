@@ -23,6 +23,7 @@ from broker.log.storage.removal import Renames, removal_of
 from broker.log.storage.segment import Segment
 from cluster.ids import TopicIdPartition, TopicPartition
 from cluster.seams import Job
+from cluster.storage import free_files
 
 
 class _LogDirectory(Protocol):
@@ -111,6 +112,12 @@ def by_replacement(
         subject += f" of offsets {old[0].base_offset} to {old[-1].next_offset - 1}"
         _report_subject(log.files, log.partition, subject, reason.text, copy)
     return replaced
+
+
+def free_replaced(log: PartitionLog, old: Sequence[Segment]) -> Job[None]:
+    """Free the space of segments now, once the job of `by_replacement` is done."""
+    disk, paths = log.files.disk, [each.path(names.LOG_SUFFIX) + names.DELETED_SUFFIX for each in old]
+    return disk.start(partial(free_files, disk, log.directory, paths))
 
 
 def prepare_repair(log: PartitionLog, old: Sequence[Segment], reason: reasons.Repaired) -> str:

@@ -11,6 +11,7 @@ from broker.clocks import AgreedTime
 from broker.log.catalog.entry import FinalStart, Purge, Span
 from broker.log.epochs import UNDEFINED_EPOCH, EpochEnd, LeaderEpochs
 from broker.log.partition_log import PartitionLog
+from broker.log.read import lookup
 from broker.log.storage.segment import Segment
 from cluster.bucket.manifest import RemoteSegment
 from cluster.ids import Uuid
@@ -35,10 +36,18 @@ class Expired:
     time: AgreedTime
     state: PartitionImage
     broker_id: int
+    #: On a full disk, retention.bytes also applies to a part of a segment.
+    is_disk_full: bool = False
+
+    def start_offset(self, log: PartitionLog, limit_offset: int) -> int:
+        """Return where the log would start, without expiring a segment that ends beyond `limit_offset`."""
+        offset = log.retention_start_offset(self.time, limit_offset)
+        if self.is_disk_full and log.config.deletes and log.config.retention_bytes >= 0:
+            offset = max(offset, lookup.offset_of_last_bytes(log.segments, log.config.retention_bytes))
+        return min(offset, log.high_watermark)
 
     def allows(self, log: PartitionLog, offset: int) -> bool:
-        due_offset = log.retention_start_offset(self.time, log.log_end_offset)
-        return self.state.leader == self.broker_id and offset <= min(due_offset, log.high_watermark)
+        return self.state.leader == self.broker_id and offset <= self.start_offset(log, log.log_end_offset)
 
 
 @dataclass

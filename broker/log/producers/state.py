@@ -295,6 +295,10 @@ class ProducerStates:
 
     # --- The last stable offset
 
+    def unstable_transactions(self) -> list[tuple[int, int]]:
+        """Return (first offset, producer id) of each transaction whose end is not replicated, in ascending order."""
+        return sorted([*self._open.items(), *((first, each.producer_id) for first, each in self._unreplicated.items())])
+
     @property
     def first_unstable_offset(self) -> int | None:
         """The lowest offset whose transaction is open, or ended above the high watermark; None without one."""

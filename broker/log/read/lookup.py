@@ -3,6 +3,7 @@
 A timestamp lookup returns the exact record, so it decodes the batch. Source: KIP-79, KIP-734 (the largest timestamp).
 """
 
+from bisect import bisect_right
 from typing import NamedTuple
 
 from broker.log.epochs import UNDEFINED_EPOCH
@@ -140,3 +141,23 @@ def records_at(segment: Segment, position: int, header: BatchHeader) -> list[Rec
     if len(data) != header.size or not checksum_matches(data, header):
         raise LogCorrupt(segment.file.path, position, header.base_offset, "the batch is corrupt")
     return decode_records(data, header)
+
+
+def offset_of_last_bytes(segments: SegmentList, size_bytes: int) -> int:
+    """Return the highest base offset of a batch from which on the log has at least `size_bytes`, or 0."""
+    excess = sum(each.size for each in segments) - size_bytes
+    for segment in segments:
+        if 0 < excess < segment.size and not segment.damage:
+            return _batch_at(segment, excess)
+        excess -= segment.size
+    return 0
+
+
+def _batch_at(segment: Segment, position: int) -> int:
+    """Return the base offset of the batch that has the byte at `position`."""
+
+    def end_of(offset: int) -> int:
+        found = segment.locate(offset)
+        return segment.size if found is None else found[0] + found[1].size
+
+    return segment.base_offset + bisect_right(range(segment.base_offset, segment.next_offset), position, key=end_of)

@@ -1,0 +1,33 @@
+"""When maintenance rolls the active segment of a log, which neither retention nor compaction can shrink. No I/O."""
+
+from typing import Final
+
+from broker.log.partition_log import PartitionLog
+
+#: No log is rolled for less space than this.
+ROLL_BYTES_MIN: Final = 64 * 1024
+#: With more free space than this, even the largest segment takes no needed space.
+AMPLE_BYTES: Final = 4 * 2**31
+#: On a disk that is short of space, a log is rolled if its active segment is this part of it.
+_SHORT_RATIO: Final = 0.1
+
+
+def is_old(log: PartitionLog) -> bool:
+    """Apply segment.ms whatever the timestamps are, and max.compaction.lag.ms also without an append."""
+    active, config = log.segments.active, log.config
+    first_ms = log.stored_ms(active.base_offset)
+    if not active.size or first_ms is None:
+        return False
+    spans_ms = first_ms - (log.stored_ms(log.arrivals[-1].end_offset - 1) or 0)
+    return spans_ms > config.segment_ms or (config.compacted and first_ms > config.max_compaction_lag_ms)
+
+
+def takes_needed_space(log: PartitionLog, free_bytes: int, *, is_short: bool, is_full: bool) -> bool:
+    """Return whether the active segment may have garbage whose space is needed now, or soon."""
+    size, config = log.segments.active.size, log.config
+    if not size or not (config.compacted or (config.deletes and max(config.retention_ms, config.retention_bytes) >= 0)):
+        return False
+    # A few tombstones can make the whole log garbage.
+    if is_full and config.compacted:
+        return log.size_bytes >= ROLL_BYTES_MIN
+    return size >= ROLL_BYTES_MIN and (4 * size > free_bytes or (is_short and size >= _SHORT_RATIO * log.size_bytes))

@@ -1,0 +1,226 @@
+"""If what the policies keep fits on the disks, writes resume without an operator."""
+
+import asyncio
+import errno
+import random
+
+import pytest
+
+from client.admin.admin import NewTopic
+from client.admin.health import check_health
+from client.consumer.consumer import Consumer
+from client.producer.producer import Producer
+from tests.sim.disk import SimDisk
+from tests.sim.test_full_disks import KEY, latest_values, small_disks
+
+MIB = 2**20
+VALUE = bytes(50_000)
+
+
+def brokers(site):
+    return [machine for machine in site.world.machines.values() if "broker" in machine.running]
+
+
+async def fill_with_other_files(site):
+    """Let the disks end where they are used now, so that only garbage can make space."""
+    for machine in brokers(site):
+        medium = machine.media["broker"]
+        medium.health.capacity = medium.used_bytes()
+        machine.running["broker"].server._on_storage_error(OSError(errno.ENOSPC, "full"))
+    await asyncio.sleep(0.1)
+
+
+async def until_writes_resume(site):
+    await site.until(lambda: not any(each.running["broker"].server._replicas.is_disk_full for each in brokers(site)))
+    async with site.client(Producer) as producer:
+        await producer.send_and_wait(KEY.topic, b"resumed", key=b"last")
+
+
+def roomy_disks():
+    """The live records of a segment must fit into the reserve."""
+    return small_disks(1024 * MIB, {"blumfeld.disk.reserve.bytes": str(3 * MIB)})
+
+
+async def create(site, name=KEY.topic, **configs):
+    configs = {key.replace("_", "."): str(each) for key, each in configs.items()}
+    await site.admin.create_topic(NewTopic(name=name, partitions=1, replication_factor=3, configs=configs))
+
+
+async def write(site, keys, value=VALUE, topic=KEY.topic):
+    async with site.client(Producer, delivery_timeout_ms=120_000) as producer:
+        for key in keys:
+            await producer.send(topic, value, key=key if isinstance(key, bytes) else b"%d" % key)
+
+
+def test_the_size_limit_applies_inside_the_active_segment():
+    async def story(site):
+        await create(site, retention_bytes=MIB // 2)
+        await write(site, range(160))
+        await fill_with_other_files(site)
+        await until_writes_resume(site)
+        assert {b"%d" % each for each in range(149, 160)} <= (await latest_values(site)).keys()
+
+    roomy_disks().run(story)
+
+
+def test_a_few_tombstones_in_the_active_segment_free_the_values_before_them():
+    async def story(site):
+        await create(site, cleanup_policy="compact", segment_bytes=MIB)
+        await write(site, range(160))
+        await asyncio.sleep(40)
+        await write(site, range(1, 160), None)
+        await fill_with_other_files(site)
+        await until_writes_resume(site)
+        assert (await latest_values(site))[b"0"] == VALUE
+
+    roomy_disks().run(story)
+
+
+def test_expired_tombstones_are_removed_although_nothing_is_dirty():
+    async def story(site):
+        await create(site, cleanup_policy="compact", segment_bytes=MIB, delete_retention_ms=60_000)
+        await write(site, [b"%050000d" % each for each in range(160)], None)
+        await asyncio.sleep(20)
+        await fill_with_other_files(site)
+        await asyncio.sleep(20)
+        assert len(await latest_values(site)) == 160
+        await asyncio.sleep(30)
+        await until_writes_resume(site)
+
+    roomy_disks().run(story)
+
+
+async def committed_values(site):
+    async with site.client(Consumer, auto_offset_reset="earliest", isolation_level="read_committed") as consumer:
+        consumer.assign([KEY])
+        end_offset, latest = (await consumer.end_offsets([KEY]))[KEY], {}
+        while await consumer.position(KEY) < end_offset:
+            latest |= {each.key: each.value for each in await consumer.poll(100)}
+    return {key: value for key, value in latest.items() if value is not None}
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_garbage_behind_open_transactions_is_compacted_and_no_reader_notices(seed):
+    rng = random.Random(seed)
+
+    async def story(site):
+        await create(
+            site, cleanup_policy="compact", segment_bytes=rng.choice((MIB // 4, 64 * MIB)), delete_retention_ms=0
+        )
+        jobs = [site.client(Producer, transactional_id=f"job-{n}", transaction_timeout_ms=900_000) for n in range(3)]
+        transactions = {job: job.transaction() for job in jobs}
+        #: (job or None, key, value) in log order, and the outcome of each job.
+        written, outcomes = [], {None: True}
+
+        async def send(job, producer, count):
+            for _ in range(count):
+                key, value = b"%d" % rng.randrange(5), rng.choice((None, *[b"%050000d" % len(written)] * 9))
+                written.append((job, key, value))
+                await producer.send_and_wait(KEY.topic, value, key=key)
+
+        async def end(job):
+            outcomes[job] = rng.random() < 0.5
+            await transactions[job].__aexit__(*((None,) * 3 if outcomes[job] else (KeyError, KeyError(), None)))
+
+        async def check():
+            stable = next((at for at, (job, *_) in enumerate(written) if job not in outcomes), len(written))
+            expected = {key: value for job, key, value in written[:stable] if outcomes[job]}
+            await asyncio.sleep(1)
+            found = await committed_values(site)
+            found.pop(b"last", None)
+            assert found == {key: value for key, value in expected.items() if value is not None}
+
+        async with site.client(Producer) as plain:
+            for number, job in enumerate(jobs):
+                await send(None, plain, 5)
+                await transactions[job].__aenter__()
+                for each in jobs[: number + 1]:
+                    await send(each, each, 2)
+                await send(None, plain, 55)
+        rng.shuffle(jobs)
+        if seed % 2:
+            await end(jobs.pop())
+        await fill_with_other_files(site)
+        await until_writes_resume(site)
+        await check()
+        for job in jobs:
+            await end(job)
+            await check()
+
+    roomy_disks().run(story)
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_any_mix_of_policies_frees_small_disks(seed):
+    rng = random.Random(seed)
+    policies = [
+        {"cleanup_policy": "compact"},
+        {"cleanup_policy": "compact", "delete_retention_ms": 1000},
+        {"cleanup_policy": "compact,delete", "retention_bytes": MIB // 2},
+        {"retention_bytes": MIB // 2},
+        {"retention_ms": 5000},
+    ]
+
+    async def story(site):
+        topics = [f"t{number}" for number in range(rng.randint(1, 3))]
+        for name in topics:
+            await create(site, name, segment_bytes=rng.choice((MIB // 4, 4 * MIB, 1024 * MIB)), **rng.choice(policies))
+        if seed % 3 == 0:
+            job = site.client(Producer, transactional_id="job", transaction_timeout_ms=900_000)
+            await (transaction := job.transaction()).__aenter__()
+            for name in topics:
+                await job.send_and_wait(name, b"open", key=b"job")
+        if seed % 2:
+            await site.down({rng.randint(1, 3): "kill"})
+        for _ in range(20):
+            topic = rng.choice(topics)
+            async with site.client(Producer, delivery_timeout_ms=120_000) as producer:
+                sent = [await producer.send(topic, VALUE, key=b"%d" % (key % 5)) for key in range(40)]
+                sent.append(await producer.send(topic, None, key=b"0"))
+                await asyncio.gather(*sent)
+            await asyncio.sleep(rng.choice((0, 0, 1)))
+        if seed % 3 == 0:
+            await transaction.__aexit__(None, None, None)
+
+    small_disks(16 * MIB).run(story)
+
+
+def test_no_pass_fills_the_disk_with_the_files_that_it_has_replaced():
+    async def story(site):
+        await create(site, cleanup_policy="compact", segment_bytes=MIB, min_cleanable_dirty_ratio=0.01)
+        await write(site, range(180))
+        await asyncio.sleep(40)
+        log = brokers(site)[0].running["broker"].server._replicas.partition(*KEY).log
+        assert log.clean_end_offset == log.segments.active.base_offset
+        assert not any(each.text.endswith("has a full disk") for each in await site.admin.describe_history(limit=1000))
+
+    small_disks(16 * MIB).run(story)
+
+
+def test_a_disk_without_inodes_stays_full_and_the_status_says_why(monkeypatch):
+    async def story(site):
+        await create(site)
+        with monkeypatch.context() as patched:
+            patched.setattr(SimDisk, "inodes", lambda self: (1, 1000))
+            for machine in brokers(site):
+                machine.running["broker"].server._on_storage_error(OSError(errno.ENOSPC, "no inodes"))
+            await asyncio.sleep(5)
+            assert all(each.is_disk_full for each in site.image.brokers.values())
+            assert any("no inodes left" in each for each in (await check_health(site.admin, 10_000)).warnings())
+        await until_writes_resume(site)
+
+    roomy_disks().run(story)
+
+
+def test_a_file_system_that_holds_no_reserve_keeps_a_margin_instead(monkeypatch):
+    monkeypatch.setattr(SimDisk, "allocated_bytes", lambda self, path: 0)
+
+    async def story(site):
+        await create(site)
+        medium = site.world.machines[1].media["broker"]
+        medium.health.capacity = medium.used_bytes() + 2 * MIB
+        await site.until(lambda: site.image.brokers[1].is_disk_full)
+        medium.health.capacity = None
+        await until_writes_resume(site)
+
+    roomy_disks().run(story)
