@@ -74,7 +74,7 @@ def _alter(
             start_reassignment(partition, target),
             f"a client requested a reassignment to brokers {list(target)}",
         )
-    if not preserves_acknowledged_records(partition, updated, changes.can_lead):
+    if not preserves_acknowledged_records(partition, updated, changes.ineligible_reason):
         raise KafkaError(
             ErrorCode.INVALID_REPLICA_ASSIGNMENT,
             "no remaining replica would be in sync and able to lead; wait until one is, or until the current "

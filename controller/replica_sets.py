@@ -8,12 +8,13 @@ A reassignment also waits while the replicas that stay cannot replace one that h
 Source: KIP-455.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 
 from cluster.metadata.image import PartitionImage
 from cluster.metadata.records import NO_LEADER
 from cluster.metadata.releases import V0_8
+from controller.decision import LeaderEligibility
 
 
 def original_replicas(partition: PartitionImage) -> tuple[int, ...]:
@@ -40,14 +41,16 @@ def cancel_reassignment(partition: PartitionImage) -> PartitionImage:
 
 
 def complete_reassignment(
-    partition: PartitionImage, isr: Sequence[int], can_lead: Callable[[int], bool]
+    partition: PartitionImage, isr: Sequence[int], ineligible_reason: LeaderEligibility
 ) -> PartitionImage:
     """Return the partition with its reassignment completed if `isr` allows that, otherwise unchanged."""
     if not is_reassigning(partition):
         return partition
     final = tuple(replica for replica in partition.replicas if replica not in partition.removing_replicas)
     staying = [member for member in isr if member in final]
-    if not set(partition.adding_replicas).issubset(staying) or not any(map(can_lead, staying)):
+    if not set(partition.adding_replicas).issubset(staying) or all(
+        ineligible_reason(member) is not None for member in staying
+    ):
         return partition
     return _ended(partition, final)
 
@@ -75,9 +78,11 @@ def is_reassigning(partition: PartitionImage) -> bool:
     return bool(partition.adding_replicas or partition.removing_replicas)
 
 
-def preserves_acknowledged_records(old: PartitionImage, new: PartitionImage, can_lead: Callable[[int], bool]) -> bool:
+def preserves_acknowledged_records(
+    old: PartitionImage, new: PartitionImage, ineligible_reason: LeaderEligibility
+) -> bool:
     """Return whether changing to the replicas of `new` keeps all acknowledged records and, if it has one, a leader."""
     if old.leader != NO_LEADER:
-        return any(member in new.replicas and can_lead(member) for member in old.isr)
+        return any(member in new.replicas and ineligible_reason(member) is None for member in old.isr)
     holders = old.isr or old.elr or old.last_known_elr
     return not holders or any(member in new.replicas for member in holders)

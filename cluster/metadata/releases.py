@@ -40,8 +40,8 @@ V0_7: Final = Release("0.7.0", level=13, rules=11)
 #: An automatic unclean election waits for missing replicas. A full disk is a state of its broker.
 #: A preferred election can name the successor.
 V0_8: Final = Release("0.8.0", level=14, rules=12)
-#: A reassignment may leave a partition with only replicas whose disks are full.
-V0_9: Final = Release("0.9.0", level=15, rules=13)
+#: Brokers set deleted segments aside, and exchange what clients have erased. The rules stay, so a cluster can go back.
+V0_9: Final = Release("0.9.0", level=15, rules=12)
 
 #: In ascending order of both numbers.
 RELEASES: Final = (V0_1_FIRST, V0_1, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, V0_9)

@@ -21,8 +21,8 @@ from tests.e2e.test_testing_page import run
 from tests.e2e.test_voters import served_nodes
 
 LAST_RELEASE = "7130bec7"
-#: The last release whose brokers do not exchange their settings.
-OWN_SETTINGS_RELEASE = "7c1be59"
+#: The last release with earlier rules of the controllers, and whose brokers do not exchange their settings.
+FORMAT_6_RELEASE = "7c1be59"
 #: The release that introduced data format 3.
 FORMAT_3_RELEASE = "e3d6442"
 #: The last release in which the voters cannot change.
@@ -100,7 +100,7 @@ def test_old_and_new_nodes_replicate_and_nothing_is_lost(
 def test_controllers_can_be_upgraded_after_the_brokers(tmp_path_factory, tmp_path):
     """Nodes 1 and 2 have both roles, node 3 is a controller, and node 4 a broker. Node 3 is upgraded last."""
     roles = {1: "broker,controller", 2: "broker,controller", 4: "broker", 3: "controller"}
-    earlier = os.environ | {"PYTHONPATH": str(extract(LAST_RELEASE, tmp_path_factory.mktemp("release")))}
+    earlier = os.environ | {"PYTHONPATH": str(extract(FORMAT_6_RELEASE, tmp_path_factory.mktemp("release")))}
     with served_nodes(tmp_path) as nodes:
         settings = (nodes.voters(1, 2, 3), "min.insync.replicas=2", "default.replication.factor=3")
         bootstrap = ",".join(map(nodes.client_address, (1, 2, 4)))
@@ -135,7 +135,7 @@ def test_controllers_can_be_upgraded_after_the_brokers(tmp_path_factory, tmp_pat
 
 
 def test_a_wrong_file_of_the_first_upgraded_broker_deletes_nothing(tmp_path_factory, tmp_path):
-    earlier = os.environ | {"PYTHONPATH": str(extract(OWN_SETTINGS_RELEASE, tmp_path_factory.mktemp("release")))}
+    earlier = os.environ | {"PYTHONPATH": str(extract(FORMAT_6_RELEASE, tmp_path_factory.mktemp("release")))}
     with served_nodes(tmp_path) as nodes:
         settings = (nodes.voters(1, 2, 3), "log.retention.check.interval.ms=200")
         cluster = ("-b", nodes.client_address(1))

@@ -94,16 +94,6 @@ def test_an_eligible_replica_leads_although_its_disk_is_full():
     Site(seed=2).run(story)
 
 
-@pytest.mark.parametrize("target", [[3], [3, 2]], ids=str)
-def test_a_partition_can_be_left_to_a_leader_whose_disk_is_full(target):
-    async def story(site):
-        await fill_disks(site)
-        assert await site.admin.alter_partition_reassignments({KEY: target}) == {KEY: None}
-        await site.until(lambda: (list(state(site).replicas), state(site).leader) == (target, 3))
-
-    Site(seed=2).run(story)
-
-
 def test_writes_that_failed_while_the_disk_was_full_do_not_make_it_count_as_full_again():
     async def story(site):
         application = await started(site)
