@@ -83,7 +83,10 @@ class SendQueue:
                 timeout.reschedule(asyncio.get_running_loop().time() + stall_s)
 
     def _buffered_bytes(self) -> int:
-        return sum(each.get_write_buffer_size() for each in self._transports if not each.is_closing())
+        size = 0
+        for each in self._transports:
+            size += 0 if each.is_closing() else each.get_write_buffer_size()
+        return size
 
 
 def _kernel_queue(connection: socket.socket) -> _KernelQueue | None:

@@ -47,6 +47,7 @@ class Exchange:
         self.user = ""
         self.method: str = scope["method"]
         self.is_v3: bool = scope["raw_path"].startswith(b"/v3/")
+        self.has_query = bool(scope["query_string"])
         #: The names are in lower case.
         self.headers = {name.decode("latin-1"): value.decode("latin-1") for name, value in scope["headers"]}
         self.response_headers = [(b"x-content-type-options", b"nosniff"), (b"cache-control", b"no-store")]

@@ -56,7 +56,7 @@ async def produce(call: Call) -> Json:
 
 
 def refuse_record_parameters(call: Call) -> None:
-    for name, _ in call.exchange.parameters:
+    for name, _ in call.exchange.parameters if call.exchange.has_query else ():
         if name in _RECORD_PARAMETERS:
             raise BadRequest(f"this route has no parameter {name} -> give each record its {name} in the body")
 

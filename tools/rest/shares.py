@@ -1,6 +1,5 @@
 """Limits that all users of a proxy share, and that one user cannot exhaust for the others. No I/O."""
 
-from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
@@ -18,22 +17,22 @@ class Shares:
     def __init__(self, limit: int, refusal: str) -> None:
         self._limit = limit
         self._refusal = refusal
-        self._used: Counter[str] = Counter()
+        self._used: dict[str, int] = {}
         self._total = 0
 
     def take(self, user: str, amount: int = 1) -> None:
         """Raises RestError, and then takes nothing."""
-        is_small = self._used[user] + amount <= self._limit // _SMALL_SHARE_DIVISOR
+        used = self._used.get(user, 0) + amount
+        is_small = used <= self._limit // _SMALL_SHARE_DIVISOR
         if self._total + amount > self._limit + is_small * self._limit // _RESERVE_DIVISOR:
             raise RestError(Code.TOO_MANY, self._refusal)
-        self._used[user] += amount
+        self._used[user] = used
         self._total += amount
 
     def give_back(self, user: str, amount: int = 1) -> None:
         self._total -= amount
-        self._used[user] -= amount
-        if not self._used[user]:
-            del self._used[user]
+        if used := self._used.pop(user, 0) - amount:
+            self._used[user] = used
 
     @contextmanager
     def one_for(self, user: str) -> Iterator[None]:
