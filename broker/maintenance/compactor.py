@@ -254,10 +254,10 @@ class Compactor:
         log.info(
             "%s: compacted up to offset %d, %d of %d bytes are left, %d keys in %d ms",
             partition_log.partition,
-            partition_log.clean_end_offset,
+            compaction.end_offset,
             compaction.bytes_written,
             compaction.bytes_before,
-            len(latest),
+            compaction.key_count,
             self._clock.now_ms() - started_ms,
         )
         # The old segments are freed, and the disk is measured again, within a second.

@@ -143,6 +143,15 @@ class CompactionPass:
         #: Whether the replaced files are emptied at once, and do not stay for file.delete.delay.ms.
         self.frees_at_once = False
 
+    @property
+    def end_offset(self) -> int:
+        """The offset up to which keys were read."""
+        return self._latest[-1].end_offset
+
+    @property
+    def key_count(self) -> int:
+        return sum(map(len, self._latest))
+
     def steps(self) -> Iterator[Step]:
         """Compact in steps. The caller may do anything between two steps.
 
@@ -166,8 +175,7 @@ class CompactionPass:
         yield SyncDue(jobs=log.files.deferred(log.directory))
         sealed = [entry for entry in _sealed_segments(log, self._time) if entry[1].base_offset < self._dirty.end_offset]
         yield from self._build_map(sealed)
-        end_offset = self._latest[-1].end_offset
-        selected = [entry for entry in sealed if entry[1].base_offset < end_offset]
+        selected = [entry for entry in sealed if entry[1].base_offset < self.end_offset]
         rewriter = Rewriter(
             latest=self._latest,
             transactions=TransactionTracker(log.aborted_transactions(0, selected[-1][1].next_offset)),
@@ -255,9 +263,7 @@ class CompactionPass:
         purge = log.purge
         if rewriter.purged_until > old[0].base_offset:
             purge = Purge(max(purge.offset, rewriter.purged_until), max(purge.stamp + 1, self._time.latest_ms))
-        replaced = delete.by_replacement(
-            log, old, [writer.segment], reasons.Compacted(self._latest[-1].end_offset), purge
-        )
+        replaced = delete.by_replacement(log, old, [writer.segment], reasons.Compacted(self.end_offset), purge)
         self._layout_version = log.layout_version
         yield SyncDue(jobs=(replaced,))
         if self.frees_at_once:
