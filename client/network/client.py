@@ -336,10 +336,11 @@ class Cluster:
     async def refresh(self, deadline: Deadline) -> None:
         """Refresh the brokers and all topics in use now, without retries. Raises ClientError."""
         names = self.topics_in_use.expire(self.clock.now_ms())
-        self.metadata.forget_topics(names)
         # A request allows creation for all of its topics, and a deleted topic that nobody needs must stay deleted.
         creates_all = self._auto_create and names <= self.topics_in_use.needed()
         response = await self._request_metadata(sorted(names), deadline, allow_auto_topic_creation=creates_all)
+        # Only a response ends a topic's metadata, without which a producer could not buffer records during an outage.
+        self.metadata.forget_topics(self.topics_in_use.expire(self.clock.now_ms()))
         self.metadata.apply(response)
         if self._auto_create and not creates_all:
             errors, needed = self.metadata.errors, self.topics_in_use.needed()

@@ -493,3 +493,21 @@ def test_idle_topics_are_forgotten_and_can_be_written_again() -> None:
         assert (idle.logs[0].records(), len(busy.logs[0].records())) == ([(None, b"1"), (None, b"2")], 1)
 
     run(scenario, clock=clock, metadata_max_idle_ms=5000)
+
+
+def test_an_idle_topic_is_kept_while_the_cluster_is_down_so_that_send_still_buffers() -> None:
+    clock = FastForwardClock()
+
+    async def scenario(fake: FakeCluster, producer: Producer) -> None:
+        fake.add_topic("orders")
+        await producer.send_and_wait("orders", b"before")
+        await fake.brokers[1].stop()
+        clock.time_ms += 6000
+        with pytest.raises(ClientError):
+            await producer._cluster.refresh(producer._cluster.deadline(100))
+        delivery = await producer.send("orders", b"meanwhile")
+        await fake.brokers[1].start()
+        await delivery
+        assert values(fake) == [b"before", b"meanwhile"]
+
+    run(scenario, brokers=1, clock=clock, metadata_max_idle_ms=5000, max_block_ms=100, delivery_timeout_ms=10**9)
