@@ -58,6 +58,9 @@ class WebPageGuard:
         host = _host_of(f"//{headers.get('host', '')}")
         if not (host in self._hosts or is_ip_address(host) or (host and is_loopback(host))):
             return self._host_refusal
+        # A page that replaces User-Agent for another origin gets an Origin header.
+        if site is None and "Mozilla" not in headers.get("user-agent", ""):
+            return None
         is_link = method == "GET" and headers.get("accept", "").startswith("text/html")
         if site in ("same-origin", "none") or (is_link and not changes_state):
             return None

@@ -25,6 +25,13 @@ def test_a_program_may_use_any_host_name(headers):
     assert GUARD.refusal("GET", {"host": "any.test:8082", **headers}, changes_state=True) is None
 
 
+@pytest.mark.parametrize("host", ["127.0.0.1:8082", "localhost", "kafka.test"])
+@pytest.mark.parametrize("agent", ["Deno/2.5.0", "Shop/1 CFNetwork/1496 Darwin/23.5.0"])
+def test_a_program_that_sends_a_language_may_do_everything_under_an_allowed_name(host, agent):
+    headers = {"host": host, "user-agent": agent, "accept-language": "*"}
+    assert GUARD.refusal("GET", headers, changes_state=True) is None
+
+
 @pytest.mark.parametrize(
     ("headers", "may_read", "may_change"),
     [
