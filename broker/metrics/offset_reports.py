@@ -116,9 +116,12 @@ class OffsetReports:
         """Like `_read_groups`, for share groups. A partition is left out while its numbers are unknown."""
         listing = await self._call(ListGroupsRequest(types_filter=["share"]), 5)
         is_complete = not listing.error_code
-        for group_id in (group.group_id for group in listing.groups):
-            if len(partitions) >= _ENTRIES_MAX:
+        for number, group_id in enumerate((group.group_id for group in listing.groups), 1):
+            if max(len(groups), len(partitions)) >= _ENTRIES_MAX:
                 return False
+            if not number % _GROUPS_PER_STEP:
+                # The calls about a group without partitions never suspend.
+                await asyncio.sleep(0)
             (group,) = (await self._call(ShareGroupDescribeRequest(group_ids=[group_id]), 1)).groups
             request = DescribeShareGroupOffsetsRequest(
                 groups=[ShareOffsetsQuery(group_id=group_id)], include_counts=True

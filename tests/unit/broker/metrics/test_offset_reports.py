@@ -1,6 +1,7 @@
 """A broker's report has the offsets of all types of groups, and says when some are missing."""
 
 import asyncio
+from itertools import pairwise
 from types import SimpleNamespace as Fields
 
 import pytest
@@ -51,3 +52,30 @@ def test_every_type_of_group_is_reported_over_several_steps():
 )
 def test_a_report_is_incomplete_while_a_coordinator_is_loading(api):
     assert not report(1, loading=api).is_complete
+
+
+def test_other_tasks_run_while_many_unused_share_groups_are_read():
+    described = []
+
+    def handle(request, _context):
+        if request.api.name == "ListGroups":
+            listed = [Fields(group_id=str(number), group_type="share") for number in range(1000)]
+            return Fields(error_code=0, groups=listed if request.types_filter else [])
+        described.append(request.api.name)
+        return Fields(groups=[Fields(error_code=0, members=[], topics=[])])
+
+    async def main():
+        reports = OffsetReports(
+            net=Fields(serve_call=lambda *_: None),
+            broker_id=1,
+            replicas=Fields(leaders=list),
+            coordinator_apis=dict.fromkeys(APIS, Fields(handle=handle)),
+        )
+        reading, counts = asyncio.ensure_future(reports._own_report()), [0]
+        while not reading.done():
+            await asyncio.sleep(0)
+            counts.append(len(described))
+        assert len(reading.result().share_groups) == 1000
+        assert max(after - before for before, after in pairwise(counts)) <= 200
+
+    asyncio.run(main())
