@@ -1,7 +1,6 @@
 """Conditions in the syntax of JSONPath's filters (RFC 9535), such as `@.value.cents > 5000`. No I/O.
 
-`python-jsonpath` parses a condition and checks its types. The tree is then turned into functions, which are several
-times faster than the library's evaluation and count what makes a result misleading, such as a path that is missing.
+The parsed condition is turned into functions, which count what makes a result misleading, such as a missing path.
 A path visits each part of a record at most once, so the work is at most the condition's size times the record's.
 """
 
@@ -11,16 +10,10 @@ from collections.abc import Callable, Iterable, Sequence
 from decimal import Decimal
 from typing import Any, Final
 
-from jsonpath import JSONPath, JSONPathEnvironment, JSONPathError, selectors
-from jsonpath import filter as nodes
-from jsonpath.function_extensions import ExpressionType, FilterFunction
-from jsonpath.parse import Parser
-from jsonpath.segments import JSONPathChildSegment
-from jsonpath.stream import TokenStream
-
 from client.consumer.record_reader import ConsumerRecord
 from client.wording import count
 from tools.search.content import MISSING, PARTS, FilterError, NotJson, content_of
+from tools.search.filter_syntax import Call, Constant, MalformedFilter, Node, Path, Selector, parse_filter
 
 CONDITION_CHARS_MAX: Final = 2000
 
@@ -44,33 +37,6 @@ _NOTES: Final = {
 }
 
 
-class _ExactNumbers(Parser):
-    """The library reads literals as floats, which round long ids."""
-
-    def parse_float_literal(self, stream: TokenStream) -> nodes.BaseExpression:
-        return nodes.FilterExpressionLiteral(value=Decimal(stream.next().value))
-
-    parse_integer_literal = parse_float_literal
-
-
-class _Test(FilterFunction):
-    """A function of two values that is true or false."""
-
-    def __init__(self, test: Callable[[Any, Any], bool]) -> None:
-        self._test = test
-
-    @property
-    def arg_types(self) -> list[ExpressionType]:
-        return [ExpressionType.VALUE, ExpressionType.VALUE]
-
-    @property
-    def return_type(self) -> ExpressionType:
-        return ExpressionType.LOGICAL
-
-    def __call__(self, whole: Any, part: Any) -> bool:
-        return self._test(whole, part)
-
-
 def _contains(whole: Any, part: Any) -> bool:
     if isinstance(whole, list):
         return any(_are_equal(*_comparable(each, part)) for each in whole)
@@ -82,14 +48,7 @@ def _starts_with(whole: Any, part: Any) -> bool:
 
 
 _TESTS: Final = {"contains": _contains, "startswith": _starts_with}
-
-
-class _Environment(JSONPathEnvironment):
-    parser_class = _ExactNumbers
-
-    def setup_function_extensions(self) -> None:
-        super().setup_function_extensions()
-        self.function_extensions |= {name: _Test(test) for name, test in _TESTS.items()}
+_ARGUMENT_COUNTS: Final = dict.fromkeys(_TESTS, 2) | dict.fromkeys(("length", "count", "value"), 1)
 
 
 def _comparable(left: Any, right: Any) -> tuple[Any, Any]:
@@ -129,18 +88,13 @@ _COMPARISONS: Final[dict[str, Callable[[Any, Any], bool]]] = {
 }
 
 
-def _parse(text: str, advice: str) -> nodes.BaseExpression:
+def _parse(text: str, advice: str) -> Node:
     if len(text) > CONDITION_CHARS_MAX:
         raise FilterError(f"the text has more than {CONDITION_CHARS_MAX:,} characters -> shorten it")
     try:
-        query = _Environment(strict=True).compile(f"$[?{text}]")
-    except (JSONPathError, ValueError, LookupError, ArithmeticError, RecursionError) as error:
-        problem = error.message if isinstance(error, JSONPathError) else "it is malformed"
-        raise FilterError(f"{text[:80]!r} is not understood: {problem} -> {advice}") from None
-    found = [each for segment in query.segments for each in segment.selectors] if isinstance(query, JSONPath) else []
-    if len(found) != 1 or not isinstance(found[0], selectors.Filter):
-        raise FilterError(f"{text[:80]!r} is more than one condition -> join conditions with && or ||")
-    return found[0].expression.expression
+        return parse_filter(text)
+    except MalformedFilter as error:
+        raise FilterError(f"{text[:80]!r} is not understood: {error} -> {advice}") from None
 
 
 def _at(content: Any, steps: Iterable[str | int]) -> Any:
@@ -156,41 +110,24 @@ def _children(content: Any) -> Iterable[Any]:
     return content.values() if type(content) is dict else content if type(content) is list else ()
 
 
-def _step_of(selector: object) -> str | int | None:
-    """Return the name or the index of a selector that selects at most one child."""
-    if isinstance(selector, selectors.NameSelector):
-        return selector.name
-    return selector.index if isinstance(selector, selectors.IndexSelector) else None
-
-
 def _written(steps: Iterable[str | int]) -> str:
     return "@" + "".join(f".{step}" if str(step).isidentifier() else f"[{step!r}]" for step in steps)
 
 
-def _split(query: nodes.FilterQuery, *, is_top: bool) -> tuple[list[str | int], list[Any]]:
-    """Return the names and indexes with which a path begins, and its other selectors."""
-    if not isinstance(query, nodes.RelativeFilterQuery):
-        raise FilterError("a path begins with @, which is the record -> write a path such as @.value.status")
-    if any(type(each) is not JSONPathChildSegment or len(each.selectors) > 1 for each in query.path.segments):
-        raise FilterError("a path cannot have .. or a list of selectors -> name each path, and join them with ||")
-    rest = [segment.selectors[0] for segment in query.path.segments]
-    steps: list[str | int] = []
-    while rest and (step := _step_of(rest[0])) is not None:
-        steps.append(step)
-        del rest[0]
-    if is_top and (not steps or steps[0] not in PARTS):
+def _check_start(path: Path) -> None:
+    """Raise FilterError unless the path begins with a part of the record."""
+    if not (steps := path.steps) or steps[0] not in PARTS:
         problem = f"a record has no {_written(steps)}" if steps else "a path must name a part of the record"
         raise FilterError(f"{problem}; its parts are {', '.join(PARTS)} -> write {_written(['value', *steps])}")
-    return steps, rest
 
 
 def compile_path(text: str) -> tuple[str, Callable[[dict[str, Any]], Any]]:
     """Return the part of a record that a path begins with, and a function of `content_of`. Raises FilterError."""
     advice = "write a path such as @.key or @.value.items[0].sku"
-    if isinstance(query := _parse(text, advice), nodes.FilterQuery):
-        steps, rest = _split(query, is_top=True)
-        if not rest:
-            return str(steps[0]), lambda content: _at(content, steps)
+    if isinstance(path := _parse(text, advice), Path):
+        _check_start(path)
+        if not path.rest:
+            return str(path.steps[0]), lambda content: _at(content, path.steps)
     raise FilterError(f"{text[:80]!r} is not the path of one value -> {advice}")
 
 
@@ -242,30 +179,32 @@ class Conditions:
             notes.append(f"the value is not JSON in {count(number, 'record')}")
         return notes
 
-    def _test(self, node: nodes.BaseExpression, *, is_top: bool) -> _Evaluate:
+    def _test(self, node: Node, *, is_top: bool) -> _Evaluate:
         """Return a function that is true or false."""
-        if isinstance(node, nodes.PrefixExpression):
-            negated = self._test(node.right, is_top=is_top)
-            return lambda current: not negated(current)
-        if isinstance(node, nodes.InfixExpression) and node.operator in ("&&", "||"):
-            left, right = self._test(node.left, is_top=is_top), self._test(node.right, is_top=is_top)
-            if node.operator == "&&":
-                return lambda current: left(current) & right(current)
-            return lambda current: left(current) | right(current)
-        if isinstance(node, nodes.InfixExpression) and node.operator in _COMPARISONS:
-            return self._comparison(node, is_top=is_top)
-        if isinstance(node, nodes.FilterQuery):
-            return self._existence(node, is_top=is_top)
-        if isinstance(node, nodes.FunctionExtension) and node.name in _TESTS:
-            test, (whole, part) = _TESTS[node.name], (self._value(each, is_top=is_top) for each in node.args)
-            return lambda current: test(whole(current), part(current))
-        if isinstance(node, nodes.FunctionExtension) and node.name in ("match", "search"):
-            raise FilterError(f"{node.name}() could take any time for one record -> use contains() or startswith()")
+        match node:
+            case Path():
+                return self._existence(node, is_top=is_top)
+            case Call("!", [operand]):
+                negated = self._test(operand, is_top=is_top)
+                return lambda current: not negated(current)
+            case Call("&&" | "||" as operator, operands):
+                left, right = (self._test(each, is_top=is_top) for each in operands)
+                if operator == "&&":
+                    return lambda current: left(current) & right(current)
+                return lambda current: left(current) | right(current)
+            case Call(operator, _) if operator in _COMPARISONS:
+                return self._comparison(node, is_top=is_top)
+            case Call(name, [_, _] as arguments) if name in _TESTS:
+                test, (whole, part) = _TESTS[name], (self._value(each, is_top=is_top) for each in arguments)
+                return lambda current: test(whole(current), part(current))
+            case Call("match" | "search" as name, _):
+                raise FilterError(f"{name}() could take any time for one record -> use contains() or startswith()")
+        _check_function(node)
         raise FilterError(f"a part of the condition is neither true nor false -> {_EXAMPLE}")
 
-    def _existence(self, query: nodes.FilterQuery, *, is_top: bool) -> _Evaluate:
-        select, (steps, rest) = self._nodes(query, is_top=is_top), _split(query, is_top=is_top)
-        mark, add = f"false {_written(steps)}", self._marks.add
+    def _existence(self, path: Path, *, is_top: bool) -> _Evaluate:
+        select, rest = self._nodes(path, is_top=is_top), path.rest
+        mark, add = f"false {_written(path.steps)}", self._marks.add
 
         def exists(current: Any) -> bool:
             found = select(current)
@@ -275,13 +214,10 @@ class Conditions:
 
         return exists
 
-    def _comparison(self, node: nodes.InfixExpression, *, is_top: bool) -> _Evaluate:
-        left, right = self._value(node.left, is_top=is_top), self._value(node.right, is_top=is_top)
-        compare, is_unequal, add = _COMPARISONS[node.operator], node.operator == "!=", self._marks.add
-        left_path, right_path = (
-            _written(_split(side, is_top=is_top)[0]) if isinstance(side, nodes.FilterQuery) else ""
-            for side in (node.left, node.right)
-        )
+    def _comparison(self, node: Call, *, is_top: bool) -> _Evaluate:
+        left, right = (self._value(each, is_top=is_top) for each in node.arguments)
+        compare, is_unequal, add = _COMPARISONS[node.name], node.name == "!=", self._marks.add
+        left_path, right_path = (_written(side.steps) if isinstance(side, Path) else "" for side in node.arguments)
 
         def evaluate(current: Any) -> bool:
             first, second = left(current), right(current)
@@ -296,25 +232,29 @@ class Conditions:
 
         return evaluate
 
-    def _value(self, node: nodes.BaseExpression, *, is_top: bool) -> _Evaluate:
+    def _value(self, node: Node, *, is_top: bool) -> _Evaluate:
         """Return a function that yields one value, or MISSING."""
-        if isinstance(node, nodes.FilterExpressionLiteral | nodes.Nil):
-            literal = None if isinstance(node, nodes.Nil) else node.value
-            return lambda current: literal
-        if isinstance(node, nodes.FilterQuery) and node.path.singular_query():
-            return self._lookup(_split(node, is_top=is_top)[0], is_top=is_top)
-        if isinstance(node, nodes.FunctionExtension) and node.name == "length":
-            measured = self._value(node.args[0], is_top=is_top)
-            return lambda current: len(it) if isinstance(it := measured(current), str | list | dict) else MISSING
-        if isinstance(node, nodes.FunctionExtension) and node.name in ("count", "value"):
-            assert isinstance(node.args[0], nodes.FilterQuery), "the library checks the arguments"
-            select = self._nodes(node.args[0], is_top=is_top)
-            if node.name == "count":
-                return lambda current: len(select(current))
-            return lambda current: found[0] if len(found := select(current)) == 1 else MISSING
+        match node:
+            case Constant(value):
+                return lambda current: value
+            case Path(_, []):
+                return self._lookup(node, is_top=is_top)
+            case Call("length", [argument]):
+                measured = self._value(argument, is_top=is_top)
+                return lambda current: len(it) if isinstance(it := measured(current), str | list | dict) else MISSING
+            case Call("count" | "value" as name, [Path() as path]):
+                select = self._nodes(path, is_top=is_top)
+                if name == "count":
+                    return lambda current: len(select(current))
+                return lambda current: found[0] if len(found := select(current)) == 1 else MISSING
+        _check_function(node)
         raise FilterError(f"only single values can be compared -> {_EXAMPLE}")
 
-    def _lookup(self, steps: list[str | int], *, is_top: bool) -> _Evaluate:
+    def _lookup(self, start: Path, *, is_top: bool) -> _Evaluate:
+        """Return a function that yields the value at the steps of a path, or MISSING."""
+        if is_top:
+            _check_start(start)
+        steps = start.steps
         path, add = _written(steps), self._marks.add
         self._paths[path] = None
         if is_top:
@@ -329,10 +269,9 @@ class Conditions:
 
         return look_up
 
-    def _nodes(self, query: nodes.FilterQuery, *, is_top: bool) -> _Evaluate:
+    def _nodes(self, path: Path, *, is_top: bool) -> _Evaluate:
         """Return a function that lists the values that a path selects."""
-        steps, rest = _split(query, is_top=is_top)
-        first, others = self._lookup(steps, is_top=is_top), [self._selector(each) for each in rest]
+        first, others = self._lookup(path, is_top=is_top), [self._selector(each) for each in path.rest]
 
         def select(current: Any) -> list[Any]:
             found = [first(current)]
@@ -342,15 +281,21 @@ class Conditions:
 
         return select
 
-    def _selector(self, selector: object) -> _Evaluate:
-        if (step := _step_of(selector)) is not None:
-            return lambda content: (_at(content, (step,)),)
-        if isinstance(selector, selectors.Filter):
-            test = self._test(selector.expression.expression, is_top=False)
-            return lambda content: filter(test, _children(content))
-        if isinstance(selector, selectors.SliceSelector):
-            part = selector.slice
-            return lambda content: content[part] if type(content) is list and part.step != 0 else ()
-        if isinstance(selector, selectors.WildcardSelector):
+    def _selector(self, selector: Selector) -> _Evaluate:
+        if isinstance(selector, str | int):
+            return lambda content: (_at(content, (selector,)),)
+        if isinstance(selector, slice):
+            return lambda content: content[selector] if type(content) is list and selector.step != 0 else ()
+        if selector.condition is None:
             return _children
-        raise FilterError(f"{selector} is not a selector of RFC 9535 -> use a name, an index, a slice, * or ?")
+        test = self._test(selector.condition, is_top=False)
+        return lambda content: filter(test, _children(content))
+
+
+def _check_function(node: Node) -> None:
+    """Raise FilterError for the call of an unknown function, or with the wrong number of arguments."""
+    if isinstance(node, Call) and node.name.isidentifier() and _ARGUMENT_COUNTS.get(node.name) != len(node.arguments):
+        raise FilterError(
+            f"there is no function {node.name[:40]}() with {count(len(node.arguments), 'argument')} -> use "
+            "length(value), count(path), value(path), contains(whole, part) or startswith(whole, part)"
+        )

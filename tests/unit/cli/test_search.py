@@ -103,9 +103,8 @@ def test_the_table_has_no_outdated_deleted_or_keyless_record_and_a_limit(orders,
 
 @pytest.mark.long
 def test_only_a_condition_imports_its_parser():
-    program = (
-        "import sys, cli.records.run_consume, cli.records.consume, tools.console.app; print('jsonpath' in sys.modules)"
-    )
+    modules = "cli.records.run_consume, cli.records.consume, tools.console.app"
+    program = f"import sys, {modules}; print('tools.search.where' in sys.modules)"
     assert subprocess.check_output([sys.executable, "-c", program], text=True) == "False\n"
 
 

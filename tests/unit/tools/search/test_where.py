@@ -93,6 +93,8 @@ def test_numbers_are_exact_and_every_part_of_a_record_can_be_tested(condition, m
         ("@.key, ?@.key", "join conditions"),
         ("search(@.key, '(a+)+$')", "contains()"),
         ("@.key == 1 == 2", "only single values"),
+        ("size(@.key) > 1", "no function size() with 1 argument"),
+        ("contains(@.key)", "contains(whole, part)"),
         ("!length(@.key)", "neither true nor false"),
         ("(" * 900 + "@.key" + ")" * 900, "not understood"),
         ("@.key || " * 300, "shorten"),
@@ -103,6 +105,12 @@ def test_a_condition_that_is_not_understood_is_refused_with_a_cure(condition, cu
     with pytest.raises(FilterError) as refusal:
         Selection(conditions=[condition])
     assert cure in str(refusal.value)
+
+
+@pytest.mark.parametrize("name", ["价格", "가격", "ねだん", "цена", "größe", "😀"])
+def test_a_name_may_be_in_any_script(name):
+    conditions = [f"@.value.{name} == 1", f"@.value['{name}'] == 1", f"@.value[{json.dumps(name)}] == 1"]
+    assert Selection(conditions=conditions).matches(record(json.dumps({name: 1})))
 
 
 @pytest.mark.parametrize("field", ["status!=paid", "cents>5000", "status==paid", "status = paid", "$.status=paid"])
