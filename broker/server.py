@@ -600,10 +600,11 @@ class BrokerServer:
 
     def _deleted_segments_bytes_max(self) -> int | None:
         """Return None while the metadata is unknown, or a broker runs that does not tell of its erasures."""
-        image = None if self._replicas is None else self._replicas.image
-        if image is None or image.offset < 0 or not image.supports(V0_9.level):
+        replicas = self._replicas
+        if replicas is None or replicas.image.offset < 0 or not replicas.image.supports(V0_9.level):
             return None
-        return self._live.integer("blumfeld.deleted.segments.bytes")
+        # A full disk may need more free space to resume than these segments would leave.
+        return 0 if replicas.is_disk_full else self._live.integer("blumfeld.deleted.segments.bytes")
 
     def _dynamic_configs(self) -> Mapping[str, str]:
         """Return the dynamic configs of this broker."""

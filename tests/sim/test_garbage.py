@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from client.admin.admin import NewTopic
+from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceType
 from client.admin.health import check_health
 from client.consumer.consumer import Consumer
 from client.producer.producer import Producer
@@ -15,6 +15,7 @@ from tests.sim.test_full_disks import KEY, latest_values, small_disks
 
 MIB = 2**20
 VALUE = bytes(50_000)
+LARGE = ConfigResource(ResourceType.TOPIC, "large")
 
 
 def brokers(site):
@@ -59,6 +60,24 @@ def test_the_size_limit_applies_inside_the_active_segment():
         await fill_with_other_files(site)
         await until_writes_resume(site)
         assert {b"%d" % each for each in range(149, 160)} <= (await latest_values(site)).keys()
+
+    roomy_disks().run(story)
+
+
+@pytest.mark.parametrize("way", ["topic delete", "retention"])
+def test_no_segment_that_is_set_aside_keeps_a_disk_full(way):
+    """Twice the reserve is more space than such segments leave free."""
+
+    async def story(site):
+        await create(site)
+        await create(site, "large", segment_bytes=MIB // 4)
+        await write(site, range(160), topic="large")
+        await fill_with_other_files(site)
+        if way == "retention":
+            await site.admin.alter_configs(LARGE, [ConfigChange("retention.ms", "1")])
+        else:
+            await site.admin.delete_topics(["large"])
+        await until_writes_resume(site)
 
     roomy_disks().run(story)
 
