@@ -174,6 +174,31 @@ def test_a_deletion_does_not_apply_to_other_records_at_the_same_offsets(offset):
     TieredCluster().run(story)
 
 
+@pytest.mark.parametrize("new_start", [0, 12, 13, 14])
+@pytest.mark.parametrize("old_start", [12, 13])
+def test_a_replica_follows_again_after_both_sides_of_an_unclean_election_have_deleted(old_start, new_start):
+    """An odd offset is inside a batch."""
+
+    async def story(lab):
+        await lab.create(**LOCAL, replicas=2, min_insync_replicas=1)
+        await lab.write(range(10))
+        leader, follower = lab.state().replicas
+        await lab.stop(follower)
+        await lab.write(range(10, 30))
+        await lab.delete_before(old_start)
+        await lab.stop(leader)
+        lab.start(follower)
+        await lab.until(lambda: lab.image.brokers[follower].active)
+        await lab.admin.elect_leaders(ElectionType.UNCLEAN, [T0])
+        await lab.write(range(110, 130))
+        await lab.delete_before(new_start)
+        lab.start(leader)
+        await lab.make_leader(leader)
+        assert await lab.read() == values(range(100 + max(new_start, 10), 130))
+
+    TieredCluster().run(story)
+
+
 @simulated()
 async def test_the_only_replica_deletes_without_a_witness(lab):
     await lab.create(**LOCAL, replicas=1)
