@@ -247,6 +247,7 @@ def test_topics_are_sorted_and_one_is_deleted_after_its_name_was_typed(lab, page
     expect(page.locator("tbody a")).to_have_text(["sorted-b", "sorted-a"])
     page.get_by_role("link", name="sorted-b").click()
     button(page, "Delete topic").click()
+    expect(page.get_by_role("dialog")).to_contain_text("blumfeld salvage undo")
     page.get_by_label("Type the name").fill("sorted-a")
     button(page, "Delete").click()
     expect(page.get_by_role("dialog")).to_contain_text('The name is "sorted-b"')

@@ -257,11 +257,17 @@ function topicChanges(name) {
       dispatchEvent(new HashChangeEvent("hashchange"));
     });
   const remove = () =>
-    confirmByName("Delete", name, `The topic is deleted with all its records.${risk}`, async () => {
-      await post("topic/delete", { name });
-      toast(`Deleted ${name}`);
-      location.hash = "#/topics";
-    });
+    confirmByName(
+      "Delete",
+      name,
+      `The topic is deleted with all its records.${risk}`,
+      async () => {
+        await post("topic/delete", { name });
+        toast(`Deleted ${name}`);
+        location.hash = "#/topics";
+      },
+      "The brokers may keep its records for up to a day, for blumfeld salvage undo. To erase them, empty the topic first.",
+    );
   return [
     changeButton("Add partitions", grow),
     changeButton("Empty topic", clear, "danger"),

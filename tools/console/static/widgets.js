@@ -221,10 +221,10 @@ export function dialog(title, action, fields, submit) {
   element.showModal();
 }
 
-/** Ask for `name` to be typed, and then run a change that cannot be undone. */
-export function confirmByName(action, name, consequence, run) {
+/** Ask for `name` to be typed, and then run a change. `remedy` says how it can be undone. */
+export function confirmByName(action, name, consequence, run, remedy = "This cannot be undone.") {
   const fields = [
-    h("p", `${consequence} This cannot be undone.`),
+    h("p", `${consequence} ${remedy}`),
     field("Type the name to confirm", h("input", { name: "name", required: true, autocomplete: "off" })),
   ];
   dialog(`${action} ${name}`, action, fields, async (values) => {
