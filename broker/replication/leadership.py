@@ -139,7 +139,7 @@ class Leadership:
         self.min_isr = min(self._config.min_insync_replicas, counted_replicas(self._image, self.role.isr))
 
     def set_isolated(self, *, on: bool) -> None:
-        """Refuse writes that only this replica would acknowledge, and end the requests that wait for the followers."""
+        """Refuse all writes before they are appended, and end the requests that wait for the followers."""
         role = self.role
         was_isolated, role.is_isolated = role.is_isolated, on
         while on and role.waiters:
@@ -172,12 +172,8 @@ class Leadership:
         self.mark_active()
         if acks == ACKS_ALL:
             role.check_in_sync(self.min_isr)
-        elif role.is_isolated:
-            raise KafkaError(
-                ErrorCode.NOT_LEADER_OR_FOLLOWER,
-                f"this broker reaches neither the controllers nor the followers of {self.log.partition}, "
-                "and may no longer be its leader",
-            )
+        if role.is_isolated:
+            raise self._isolation_error()
         info = self.log.append_as_leader(
             batches, role.leader_epoch, wall_ms, origin=origin, transaction_verified=transaction_verified
         )
@@ -203,6 +199,15 @@ class Leadership:
         """Raise the errors that `append` with acks=all would raise for any batch."""
         self.check_writable()
         self.role.check_in_sync(self.min_isr)
+        if self.role.is_isolated:
+            raise self._isolation_error()
+
+    def _isolation_error(self) -> KafkaError:
+        return KafkaError(
+            ErrorCode.NOT_LEADER_OR_FOLLOWER,
+            f"this broker reaches neither the controllers nor the followers of {self.log.partition}, "
+            "and may no longer be its leader",
+        )
 
     # Waiting.
 

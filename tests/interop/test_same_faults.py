@@ -22,7 +22,6 @@ RECORDED = Path(__file__).with_name("kafka_outcomes.json")
 SAMPLE = {"offsets are late": ("kafkajs", "confluent-kafka"), "the controller is down": ("kafkajs", "kafka-python")}
 #: The known costs of a broker that may have been replaced; docs/protocol.md explains them.
 ACCEPTED = {
-    "a broker survives alone": {"aiokafka consume": "fails"},
     "a broker is cut off": {"kcat consume": "fails", "kcat transact": "fails", "sarama transact": "fails"},
 }
 

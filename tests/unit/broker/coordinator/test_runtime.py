@@ -238,6 +238,20 @@ async def test_sessions_do_not_expire_while_the_log_is_unwritable(tmp_path: Path
 
 
 @on_loop
+async def test_sessions_do_not_expire_while_heartbeats_are_refused_for_an_isolation(tmp_path: Path) -> None:
+    rig = await Rig(tmp_path, replicas=(1,)).start()
+    stable_group(rig)
+    rig.partition.leading().set_isolated(on=True)
+    assert rig.ask(HEARTBEAT, 3).error_code == NOT_COORDINATOR
+    await rig.pass_time(60_000)
+    rig.partition.leading().set_isolated(on=False)
+    await rig.pass_time(5000)
+    assert state(rig) == "Stable"
+    await rig.pass_time(6000)
+    assert state(rig) == "Empty"
+
+
+@on_loop
 async def test_sessions_stand_still_while_an_assignment_is_not_replicated(tmp_path: Path) -> None:
     """A member cannot heartbeat while it waits, and its assignment must still be valid when it arrives."""
     config = GroupConfig(initial_rebalance_delay_ms=0, session_timeout_ms_min=COMMIT_TIMEOUT_MS - 1000)

@@ -15,7 +15,7 @@ from cluster.errors import ErrorCode
 from cluster.wire.messages.groups import FindCoordinatorRequest
 from cluster.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
 from cluster.wire.messages.offsets import OffsetFetchRequest
-from cluster.wire.messages.transactions import WRITE_TXN_MARKERS, InitProducerIdRequest
+from cluster.wire.messages.transactions import InitProducerIdRequest
 from cluster.wire.schema import Api
 from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
@@ -65,9 +65,6 @@ class StaleBroker(GuardedBroker):
         for number, sample in enumerate(sample_requests(topic_id(TOPIC))):
             who, api = f"client {number}", sample.request.api
             names[who] = api
-            if api is WRITE_TXN_MARKERS and self.isolation.partitions:
-                # It waits for the followers until its timeout.
-                continue
             try:
                 if not REFUSALS.isdisjoint(codes(await self.answer(who, sample.request, sample.version))):
                     refused.add(api)

@@ -16,7 +16,7 @@ from broker.replication.isolation import CATCH_UP_MS, OVERDUE_MS, TICK_MS, Isola
 from broker.replication.leadership import ACKS_ALL
 from broker.requests.registry import ApiTable
 from broker.requests.responses import CloseConnection, RequestContext
-from cluster.errors import ErrorCode
+from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.image import MetadataImage
 from cluster.tasks.steps import WORK_PER_STEP
 from cluster.wire.messages.api_versions import API_VERSIONS
@@ -149,6 +149,15 @@ async def test_a_request_that_is_served_in_slices_closes_its_connection_too(tmp_
     context = RequestContext(9, None, "PLAINTEXT", "producer", close_callbacks={})
     with pytest.raises(CloseConnection):
         await leader.table[request.api.key].split(request, context)
+
+
+@pytest.mark.parametrize("acks", [0, 1, ACKS_ALL])
+def test_a_refused_write_is_not_appended(tmp_path, acks):
+    """Each retry would leave a copy, which is committed if this broker stays the leader."""
+    partition = Leader(tmp_path).lose_controllers().partition
+    with pytest.raises(KafkaError) as refusal:
+        partition.leading().append(records("b"), acks, WALL_MS)
+    assert (refusal.value.code, partition.log.log_end_offset) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, 1)
 
 
 def test_a_write_that_waits_for_the_followers_fails(tmp_path):
