@@ -10,8 +10,9 @@ from typing import Final
 from broker.replication.leadership import Leadership
 from cluster.metadata.image import MetadataImage
 
-#: For how long a follower must have got no record of any partition.
-STALLED_MS: Final = 10_000
+#: For how long a follower must have got no record of any partition. With the controller's wait, that is longer than
+#: blumfeld.disk.timeout.ms, so a follower whose disk hangs leaves the service first.
+STALLED_MS: Final = 15_000
 
 
 def stalled_followers(leaderships: Collection[Leadership], image: MetadataImage, now_ms: int) -> tuple[int, ...]:
