@@ -20,10 +20,8 @@ from tests.interop.twin_cluster import running_twin_cluster
 RECORDED = Path(__file__).with_name("kafka_outcomes.json")
 #: For every change: states without a choice of brokers that matters, and the clients that repeat the fewest requests.
 SAMPLE = {"offsets are late": ("kafkajs", "confluent-kafka"), "the controller is down": ("kafkajs", "kafka-python")}
-#: The known costs of a broker that may have been replaced; docs/protocol.md explains them.
-ACCEPTED = {
-    "a broker is cut off": {"kcat consume": "fails", "kcat transact": "fails", "sarama transact": "fails"},
-}
+#: The known cost of sending clients away; docs/protocol.md explains it.
+ACCEPTED = {"a broker is cut off": {"kcat consume": "fails", "kcat transact": "fails"}}
 
 
 @pytest.fixture(scope="module")

@@ -24,6 +24,7 @@ FIRST = 2
 SECOND = 3
 NODES = (CONTROLLER, FIRST, SECOND)
 _CLUSTER_ID = "dHdpbi1jbHVzdGVyLWlkMQ"
+_PROTOCOLS = "CLIENTS:PLAINTEXT,NODES:PLAINTEXT,CONTROLLER:PLAINTEXT,RELAYED:PLAINTEXT"
 _START_S = 180
 
 
@@ -81,15 +82,23 @@ class TwinCluster:
     def __init__(self, directory: Path, *, is_kafka: bool) -> None:
         self.directory, self._is_kafka = directory, is_kafka
         self._processes: dict[int, subprocess.Popen[bytes]] = {}
-        first = free_ports(7)
+        first = free_ports(8)
         controller, to_controller, clients_1, nodes_1, to_nodes_1, clients_2, nodes_2 = range(first, first + 7)
-        self.relays = (Relay(to_controller, controller), Relay(to_nodes_1, nodes_1))
+        relayed = first + 7 if is_kafka else controller
+        self.relays = (Relay(to_controller, relayed), Relay(to_nodes_1, nodes_1))
         self.bootstrap = f"127.0.0.1:{clients_1},127.0.0.1:{clients_2}"
         # Blumfeld's brokers also try the address that the controller reports, so that must be the relay's too. Its
         # port may differ from the listener's only if its host does.
         own = {"process.roles": "controller", "listeners": _at("CONTROLLER", controller)}
+        first_broker = _broker(clients_1, nodes_1, to_nodes_1)
+        if is_kafka:
+            # Kafka's brokers fetch metadata only from the reported address, so broker FIRST gets a listener of its own.
+            own["controller.listener.names"] = "CONTROLLER,RELAYED"
+            own["advertised.listeners"] = f"{own['listeners']},{_at('RELAYED', to_controller)}"
+            own["listeners"] += f",{_at('RELAYED', relayed)}"
+            first_broker["controller.listener.names"] = "RELAYED"
         self._write(CONTROLLER, f"localhost:{to_controller}", own)
-        self._write(FIRST, f"127.0.0.1:{to_controller}", _broker(clients_1, nodes_1, to_nodes_1))
+        self._write(FIRST, f"127.0.0.1:{to_controller}", first_broker)
         self._write(SECOND, f"127.0.0.1:{controller}", _broker(clients_2, nodes_2, nodes_2))
 
     def start(self, *node_ids: int) -> None:
@@ -157,7 +166,7 @@ class TwinCluster:
             "log.dirs": self.directory / f"data-{node_id}",
             "controller.quorum.voters": f"{CONTROLLER}@{controller}",
             "controller.listener.names": "CONTROLLER",
-            "listener.security.protocol.map": "CLIENTS:PLAINTEXT,NODES:PLAINTEXT,CONTROLLER:PLAINTEXT",
+            "listener.security.protocol.map": _PROTOCOLS,
             "auto.create.topics.enable": "false",
             "group.initial.rebalance.delay.ms": 0,
             "offsets.topic.num.partitions": 1,
