@@ -171,8 +171,7 @@ def test_a_failed_channel_is_recreated_after_a_delay(monkeypatch: pytest.MonkeyP
         known = Channels(dial)
 
         def use() -> None:
-            known.acquire(peer)
-            known.release(peer)
+            known.release(known.acquire(peer, "broker-1"))
 
         for _ in range(3):
             use()
