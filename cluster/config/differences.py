@@ -83,7 +83,7 @@ OWN_KEYS: Final[Mapping[str, str]] = {
         blumfeld.node.port controller.quorum.voters controller.quorum.bootstrap.servers
         controller.quorum.auto.join.enable log.dirs log.dir metadata.log.dir blumfeld.base.dir blumfeld.readiness.file
         blumfeld.metrics.listener blumfeld.metrics.series.max blumfeld.registry.listener blumfeld.registry.client.config
-        blumfeld.rest.* blumfeld.log.format
+        blumfeld.http.allowed.hosts blumfeld.rest.* blumfeld.log.format
     """,
     "The key protects the node or switches a feature off. No other node may weaken it, so a wrong value refuses.": """
         ssl.* sasl.* blumfeld.sasl.plain.users security.inter.broker.protocol security.providers principal.builder.class

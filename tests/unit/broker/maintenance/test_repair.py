@@ -318,7 +318,8 @@ def test_a_truncation_that_meets_damage_changes_nothing_until_that_is_repaired()
 
 
 async def reclaim(broker, reserve):
-    await reclaim_space(broker.logs, broker.replicas.partition(*NAME), None, reserve, broker.flusher, LoopClock())
+    partition = broker.replicas.partition(*NAME)
+    await reclaim_space(partition, None, reserve, broker.flusher, LoopClock(), is_disk_full=False)
 
 
 @pytest.mark.parametrize(("reserve_bytes", "is_freed"), [(200_000, True), (50_000, False)])
