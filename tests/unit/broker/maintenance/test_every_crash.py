@@ -55,7 +55,7 @@ async def free_space(broker):
     broker.log.increment_log_start_offset(last)
     reserve = DiskReserve(broker.logs.disk, 0)
     await space_reclaimer.reclaim_space(
-        broker.logs, broker.replicas.partition(*NAME), None, reserve, broker.flusher, LoopClock()
+        broker.replicas.partition(*NAME), None, reserve, broker.flusher, LoopClock(), is_disk_full=False
     )
     assert broker.log.segments.first.version
 
