@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 from confluent_kafka import Producer
 
+from cluster.wire.messages.api_versions import ApiVersionsRequest
 from cluster.wire.messages.metadata import MetadataRequest
 from testkit.local.cluster import HOST
 from testkit.local.readiness import brokers_seen_by
@@ -94,6 +95,7 @@ def test_a_killed_broker_stays_listed_even_if_no_metadata_was_requested_before_t
         cluster.kill(3)
         wait_for(lambda: brokers_seen_by(HOST, port) == {1, 2} or None, "fencing of broker 3")
         with Raw(port) as raw:
+            raw.ask(ApiVersionsRequest(client_software_name="librdkafka", client_software_version="2.12.0"), 3)
             assert {broker.node_id for broker in raw.ask(MetadataRequest(topics=[]), 9).brokers} == {1, 2, 3}
 
 
