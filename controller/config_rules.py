@@ -20,7 +20,7 @@ from cluster.metadata.mirroring import (
     SWITCH_FORMAT,
 )
 from cluster.metadata.records import ResourceType
-from cluster.metadata.releases import V0_3, V0_7
+from cluster.metadata.releases import V0_3, V0_7, is_known_under
 
 #: Broker keys that were not dynamic under rules version 0.
 _STATIC_UNDER_RULES_0: Final = frozenset(
@@ -96,7 +96,7 @@ def key_definition(rules: int, resource_type: ResourceType, name: str) -> Key | 
     """
     table = KEYS_BY_RESOURCE_TYPE[resource_type]
     key = table.get(name)
-    if key is not None and rules < key.since.rules:
+    if key is not None and not is_known_under(rules, key.since):
         if resource_type is not ResourceType.BROKER:
             message = f"{name} can be set only once every node runs {key.since.name} or later"
             raise KafkaError(ErrorCode.INVALID_CONFIG, message)

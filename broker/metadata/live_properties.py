@@ -4,14 +4,15 @@ Source: KIP-226 (dynamic broker configuration).
 """
 
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 
 from cluster.config.keys import BROKER_KEYS
 from cluster.config.properties import BrokerProperties
-from cluster.config.values import Value
+from cluster.config.values import ConfigError, Value
 
 
 class LiveProperties(BrokerProperties):
-    """`dynamic_configs` returns this broker's current dynamic configs. They were validated when they were set."""
+    """`dynamic_configs` returns this broker's current dynamic configs."""
 
     _dynamic_configs: Callable[[], Mapping[str, str]]
 
@@ -21,5 +22,8 @@ class LiveProperties(BrokerProperties):
 
     def get(self, name: str) -> Value | None:
         key = BROKER_KEYS[name]
-        text = self._dynamic_configs().get(name) if key.dynamic else None
-        return super().get(name) if text is None else key.parse(text)
+        if key.dynamic and (text := self._dynamic_configs().get(name)) is not None:
+            # A release that did not know the key has accepted any value.
+            with suppress(ConfigError):
+                return key.parse(text)
+        return super().get(name)

@@ -51,3 +51,8 @@ CURRENT: Final = RELEASES[-1]
 def release_of_level(level: int) -> Release:
     """Return the newest release whose behaviour a broker with this `feature_level_max` supports."""
     return next((each for each in reversed(RELEASES) if each.level <= level), V0_1_FIRST)
+
+
+def is_known_under(rules: int, release: Release) -> bool:
+    """Return whether every controller that may decide by `rules` knows what `release` has added."""
+    return rules >= release.rules and all(each.level >= release.level for each in RELEASES if each.rules >= rules)

@@ -4,7 +4,10 @@ import asyncio
 
 import pytest
 
+from broker.metadata.live_properties import LiveProperties
 from client.admin.admin import AlterOperation, ConfigChange, ConfigResource, ResourceType
+from cluster.config.properties import BrokerProperties
+from cluster.errors import KafkaError
 from cluster.storage import DELETED_SEGMENTS
 from tests.sim.test_tiered_changes import limit_disks
 from tests.sim.test_wrong_clock import shift_clocks
@@ -176,3 +179,11 @@ async def test_the_retention_of_the_files_counts_when_a_default_is_removed(lab):
         "retention will remove up to 10 of the 30 records of t; "
         "an unknown number of records may be removed from 1 partition of t"
     )
+
+
+@simulated()
+async def test_an_invalid_size_is_refused_and_one_that_an_earlier_release_has_stored_is_ignored(lab):
+    key = "blumfeld.deleted.segments.bytes"
+    with pytest.raises(KafkaError, match=key):
+        await lab.admin.alter_configs(CLUSTER, [ConfigChange(key, "plenty")])
+    assert LiveProperties(BrokerProperties.of({key: "7"}), lambda: {key: "plenty"}).integer(key) == 7

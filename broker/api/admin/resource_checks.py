@@ -15,6 +15,7 @@ from cluster.config.resource_keys import GROUP_KEYS
 from cluster.config.values import ConfigError
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.records import ResourceType
+from cluster.metadata.releases import CURRENT, is_known_under
 from cluster.metadata.topic_names import is_legal_name
 
 #: The group keys `TYPE.X` that are bounded by the broker keys `group.TYPE.min.X` and `group.TYPE.max.X`.
@@ -41,6 +42,7 @@ def check_values(
         _check_patterns(changes.get("match") or "")
     elif kind == ResourceType.BROKER:
         _check_static_keys(changes)
+        _check_newer_keys(changes)
 
 
 def _check_static_keys(changes: Mapping[str, str | None]) -> None:
@@ -53,6 +55,17 @@ def _check_static_keys(changes: Mapping[str, str | None]) -> None:
             if name.endswith("store.location"):
                 reason += ": to renew a certificate, replace the file at its present path"
             raise KafkaError(ErrorCode.INVALID_REQUEST, reason)
+
+
+def _check_newer_keys(changes: Mapping[str, str | None]) -> None:
+    """The controllers accept any value for a key that is newer than their rules."""
+    for name, value in changes.items():
+        key = BROKER_KEYS.get(name)
+        if key is not None and value is not None and not is_known_under(CURRENT.rules, key.since):
+            try:
+                key.parse(value)
+            except ConfigError as error:
+                raise KafkaError(ErrorCode.INVALID_REQUEST, str(error)) from None
 
 
 def _check_group(properties: BrokerProperties, old: Mapping[str, str], changes: Mapping[str, str | None]) -> None:
