@@ -225,6 +225,8 @@ class LeaderSession:
             number, subscription = self._awaiting_echo.popleft()
             if subscription.handle in self._subscriptions:
                 subscription.role.on_echo(self.broker_id, number)
+                if (progress := subscription.role.followers.get(self.broker_id)) is not None:
+                    progress.reached_ms = now_ms
 
     def close(self, now_ms: int) -> None:
         """End all subscriptions, because the stream has ended."""

@@ -33,13 +33,13 @@ class FollowerProgress:
     """What a leader knows about one follower."""
 
     __slots__ = (
-        "advanced_ms",
         "broker_epoch",
         "caught_up_ms",
         "disconnected_since_ms",
         "end_offset",
         "previous_ack_ms",
         "previous_leader_end_offset",
+        "reached_ms",
         "request_echo",
         "waits_for_leader",
     )
@@ -47,8 +47,8 @@ class FollowerProgress:
     def __init__(self, now_ms: int) -> None:
         #: The follower has all records below this offset (synced, with group commit). -1 until it first reports.
         self.end_offset = -1
-        #: The last time at which that offset grew.
-        self.advanced_ms = now_ms
+        #: The last time at which its end offset grew, or it echoed a frame and so had all that was sent before.
+        self.reached_ms = now_ms
         self.broker_epoch = -1
         #: The last time at which it was known to have all of the leader's records.
         self.caught_up_ms = now_ms
@@ -67,7 +67,7 @@ class FollowerProgress:
     def on_end_offset(self, end_offset: int, leader_end_offset: int, now_ms: int) -> None:
         assert end_offset <= leader_end_offset, "a follower acknowledges only records of its leader"
         if end_offset > self.end_offset:
-            self.advanced_ms = now_ms
+            self.reached_ms = now_ms
         self.end_offset = end_offset
         if end_offset >= leader_end_offset:
             self.caught_up_ms = now_ms
