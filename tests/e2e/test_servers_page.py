@@ -70,6 +70,10 @@ def test_three_empty_machines_become_a_secured_cluster_whose_certificate_is_rene
         found = re.findall(r"^blumfeld_certificate_expiry_timestamp_seconds\S+ (.*)", page, re.MULTILINE)
         return [round((float(each) - time.time()) / 86400) for each in found]
 
+    def is_renewed(host):
+        # A scrape reports the certificate in use, and starts the reload of a changed file.
+        return days_left(host) == [365] * 3 or None
+
     subprocess.check_call(on(1, common))
     subprocess.check_call(on(1, "sed 's/-days 365/-days 5/' /etc/blumfeld-ca/issue | sh > /etc/blumfeld/node.pem"))
     for host in (2, 3):
@@ -88,7 +92,9 @@ def test_three_empty_machines_become_a_secured_cluster_whose_certificate_is_rene
             shutil.copy(tmp_path / "host-1/etc/node.new", tmp_path / f"host-{host}/etc")
             subprocess.check_call(on(host, install))
         assert re.search(r"ok +certificates: the brokers' next expiry is in 4 days", doctor())
-        assert (days_left(1), days_left(2)) == ([5] * 3, [365] * 3)
+        assert days_left(1) == [5] * 3
+        wait_for(lambda: is_renewed(2), "host 2 uses the new certificate", 60)
         subprocess.check_call(on(1, install))
+        wait_for(lambda: is_renewed(1) and is_renewed(3), "all hosts use the new certificate", 60)
         assert re.search(r"ok +clocks: 6 brokers.*\nok +certificates: .* 364 days", doctor("-X sasl.mechanism=PLAIN"))
     assert "Traceback" not in (tmp_path / "log").read_text()
