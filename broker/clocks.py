@@ -66,7 +66,7 @@ class AgreedClock:
         own_ms, origins = self.host.wall_ms(), self._origins
         if not origins:
             return AgreedTime(own_ms, own_ms)
-        # Of two middle clocks, the one that is closer to this machine's is the median of all.
+        # With an even number of other clocks, the median of all clocks is the middle clock nearer to the own clock.
         lower, upper, now_ms = origins[(len(origins) - 1) // 2], origins[len(origins) // 2], self.now_ms()
         return AgreedTime(min(own_ms, now_ms + upper), max(own_ms, now_ms + lower))
 

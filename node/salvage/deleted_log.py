@@ -160,7 +160,7 @@ class DeletedLog:
 
 
 def _order(item: _Item) -> tuple[int, int, int]:
-    """Of the batches at one offset, that of the latest epoch comes first, and then the least compacted."""
+    """Sort by first offset, then by the highest leader epoch, then by the highest record count."""
     header = None if item.batch is None else item.batch.header
     return (
         (item.first_offset, 1, 0) if header is None else (item.first_offset, -header.leader_epoch, -header.record_count)
