@@ -6,9 +6,11 @@ import warnings
 from importlib import import_module
 from pathlib import Path
 
-#: 0.1.0 twice, 0.3.0, 0.5.4, 0.6.0 and 0.7.0.
+#: 0.1.0 twice, 0.3.0, 0.5.4, 0.6.0, 0.7.0 and 0.8.0.
 RELEASES = ("66422b8", "a4c0d31", "e3d6442", "9b8756b", "8479bed", "7c1be59", "7130bec7")
-_PACKAGES = ("blumfeld", "broker", "cli", "client", "cluster", "controller", "node", "testkit", "tools")
+#: Every release has installed these packages only below `blumfeld`.
+_NEVER_AT_TOP_LEVEL = ("cli", "testkit", "tools")
+_PACKAGES = ("blumfeld", "broker", "client", "cluster", "controller", "node", *_NEVER_AT_TOP_LEVEL)
 
 #: Internal modules whose mechanism no longer exists, so that no module can take their name.
 REMOVED = {
@@ -55,5 +57,8 @@ def unimportable(modules, prefix=""):
 
 
 if __name__ == "__main__":
+    prefix = sys.argv[1]
     released = {name for release in RELEASES for name in modules_of(release) or ()}
-    print(f"{len(released)} paths; missing: {sorted(unimportable(released - REMOVED, sys.argv[1]))}")
+    if not prefix:
+        released = {name for name in released if name.partition(".")[0] not in _NEVER_AT_TOP_LEVEL}
+    print(f"{len(released)} paths; missing: {sorted(unimportable(released - REMOVED, prefix))}")
