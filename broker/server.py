@@ -11,7 +11,6 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from functools import partial
 
-from broker.agreement.polling import Polling
 from broker.agreement.witnesses import Witnesses
 from broker.api.admin.store_renewals import StoreReader
 from broker.api.assembly import build_apis
@@ -38,7 +37,6 @@ from broker.metadata.link.addresses import ControllerAddresses
 from broker.metadata.link.context import BrokerIdentity, LinkSettings
 from broker.metadata.link.discovery import discover_cluster_id, wait_until_joined
 from broker.metadata.live_properties import LiveProperties
-from broker.metadata.pings import BrokerPings
 from broker.metrics.cluster_metrics import cluster_metrics
 from broker.metrics.node_metrics import damage_metrics, network_metrics, replica_metrics
 from broker.metrics.offset_reports import OffsetReports
@@ -46,6 +44,8 @@ from broker.metrics.tiering_metrics import tiering_metrics
 from broker.network.limits import ConnectionLimits
 from broker.network.listener import ClientListener, Connections, ListenerLimits, SecurePort
 from broker.network.sasl_setup import SaslSetup
+from broker.peer_state.polling import Polling
+from broker.peer_state.table import PeerTable
 from broker.quotas.backpressure import Backpressure
 from broker.quotas.client_quotas import ClientQuotas
 from broker.quotas.connection_quotas import ConnectionQuotas
@@ -61,7 +61,6 @@ from broker.replication.manager import ReplicaManager
 from broker.replication.move_throttles import MoveThrottles
 from broker.replication.readiness import out_of_sync
 from broker.replication.stalled import stalled_followers
-from broker.replication.streamless import StreamlessBrokers
 from broker.replication.throttles import Throttles
 from broker.replication.topic_configs import TopicConfigs
 from broker.requests.latencies import RequestLatencies
@@ -378,19 +377,30 @@ class BrokerServer:
             on_storage_error=self._on_storage_error,
             backpressure=self._backpressure,
         )
-        witnesses = Witnesses(
+        peers = PeerTable(
             broker_id=config.node_id,
-            own_node=brokers_of_node(config),
             clock=clock,
-            settings=self._configs.agreed,
             image=lambda: replicas.image,
+            lease_ms=self._properties.integer("broker.session.timeout.ms"),
+        )
+        witnesses = Witnesses(
+            peers=peers,
+            own_node=brokers_of_node(config),
+            settings=self._configs.agreed,
             is_short_of_space=lambda: maintenance.is_short_of_space,
         )
+
+        def on_file(broker_id: int, settings: Mapping[str, str]) -> None:
+            if self._configs.agreed.on_file(broker_id, settings):
+                apply_image(replicas.image)
+
         polling = Polling(
-            witnesses=witnesses,
+            peers=peers,
             net=self._net,
+            own_node=brokers_of_node(config),
             controllers=self._controllers.all,
-            on_settings=lambda: apply_image(replicas.image),
+            own_file=self._configs.agreed.own_file,
+            on_file=on_file,
         )
         self._replicas = replicas = ReplicaManager(
             broker_id=config.node_id,
@@ -438,7 +448,7 @@ class BrokerServer:
             on_image=lambda new, old: apply_image(new),
             logs=replicas.leaderless,
             is_short_of_space=lambda: maintenance.is_short_of_space,
-            unreachable_brokers=lambda: polling.unreachable,
+            unreachable_brokers=peers.unreachable,
             stalled_followers=lambda: stalled_followers(
                 replicas.active_leaderships.leaderships, replicas.image, clock.now_ms()
             ),
@@ -452,8 +462,7 @@ class BrokerServer:
             restart_with_space=self._restart_with_space,
         )
         full_disk.check_space()
-        pings = BrokerPings(broker_id=config.node_id, net=self._net, clock=clock, spawner=self._spawner, metadata=link)
-        failover = self._failover_tracker(link, pings, clock)
+        failover = self._failover_tracker(link, polling, clock)
         followers.watch(failover)
         coordinators = BrokerCoordinators(
             config=config,
@@ -486,7 +495,7 @@ class BrokerServer:
         leader_streams.watch(failover)
         coordinator_apis = ApiTable(coordinators.handlers)
         redirects = Redirects(
-            isolation=Isolation(replicas.leaders),
+            isolation=Isolation(replicas.leaders, peers),
             replicas=replicas,
             heartbeat_overdue_ms=link.heartbeat_overdue_ms,
             clock=clock,
@@ -518,19 +527,19 @@ class BrokerServer:
             store_wait_ms=lambda: self._live.integer("remote.fetch.max.wait.ms"),
             host_clock=clock.host,
             notices=lambda: find_notices(
-                replicas, witnesses, polling.unreachable, self._live, has_no_inodes=maintenance.has_no_inodes
+                replicas, witnesses, peers, self._live, has_no_inodes=maintenance.has_no_inodes
             ),
         )
         self._offset_reports = OffsetReports(
             net=self._net, broker_id=config.node_id, replicas=replicas, coordinator_apis=coordinator_apis
         )
-        streamless = StreamlessBrokers(leader_streams.has_stream, self._properties.integer("broker.session.timeout.ms"))
         isr_updater = IsrUpdater(
             broker_id=config.node_id,
             replicas=replicas,
             controller=link,
             clock=clock,
-            streamless=lambda: streamless.find(replicas.image, link.heartbeat_overdue_ms(), clock.now_ms()),
+            peers=peers,
+            has_stream=leader_streams.has_stream,
         )
         self._maintenance = maintenance = LogMaintenance(
             logs=logs,
@@ -545,11 +554,11 @@ class BrokerServer:
         for name, task in (
             ("group-commit", group_commit.run()),
             ("sync-states", replicas.sync_states.run(flusher)),
-            ("witnesses", polling.run()),
+            ("periodic-views", polling.run_periodic_rounds(witnesses.warnings)),
+            ("quick-views", polling.run_quick_rounds()),
+            ("controller-silence", polling.watch_controllers(link.heartbeat_overdue_ms, redirects.check)),
             ("isr", isr_updater.run()),
             ("deadlines", isr_updater.run_timers()),
-            ("redirects", redirects.run()),
-            ("metadata-comparison", redirects.compare_metadata(pings.is_current)),
             *repair.tasks(),
             ("deleted-records", deleted_records.run(lambda: maintenance.is_short_of_space)),
             ("deleted-segments", segment_keeper.run()),
@@ -592,11 +601,11 @@ class BrokerServer:
             coordinator_apis=coordinator_apis,
         )
 
-    def _failover_tracker(self, link: ControllerLink, pings: BrokerPings, clock: Clock) -> FailoverTracker:
+    def _failover_tracker(self, link: ControllerLink, polling: Polling, clock: Clock) -> FailoverTracker:
         def next_change(timeout_ms: int) -> Awaitable[bool]:
             return link.wait_offset(link.image.offset + 1, timeout_ms)
 
-        return FailoverTracker(clock, link, next_change, partial(pings.wait_unless_current, next_change))
+        return FailoverTracker(clock, link, next_change, partial(polling.wait_unless_current, next_change))
 
     def _deleted_segments_bytes_max(self) -> int | None:
         """Return None while the metadata is unknown, or a broker runs that does not tell of its erasures."""

@@ -20,6 +20,9 @@ REMOVED = {
     *(f"broker.log.{name}" for name in ("summaries", "txn_check")),
     *(f"broker.maintenance.{name}" for name in ("checkpointer", "missing_segments", "segment_access")),
     "broker.replication.segment_access",
+    # The table of peers has replaced these.
+    "broker.metadata.pings",
+    "broker.replication.streamless",
     # Earlier forms of `cluster.former_names`.
     "blumfeld.former_names",
     "cluster.moved_modules",

@@ -10,7 +10,6 @@ from functools import partial
 from itertools import islice
 from typing import Any
 
-from broker.agreement.polling import INTERVAL_MS
 from broker.agreement.witnesses import Witnesses
 from broker.clocks import AgreedTime
 from broker.log import names
@@ -24,6 +23,7 @@ from broker.maintenance.file_remover import FileRemover
 from broker.maintenance.pacing import PAUSE_MS, Pacer
 from broker.maintenance.space_reclaimer import reclaim_space
 from broker.maintenance.write_behind import WriteBehind
+from broker.peer_state.polling import INTERVAL_MS
 from broker.quotas.backpressure import Backpressure
 from broker.replication.cached_reads import when_cached
 from broker.replication.flusher import Flusher

@@ -10,6 +10,7 @@ from broker.agreement.settings import SAME_VALUE_CURE
 from broker.agreement.witnesses import Witnesses
 from broker.clocks import AgreedTime
 from broker.log.partition_log import PartitionLog
+from broker.peer_state.table import PeerTable
 from broker.replication.manager import ReplicaManager
 from broker.replication.partition import Partition
 from cluster.config.properties import BrokerProperties
@@ -42,19 +43,19 @@ _UNKNOWN: Final = Notice("of a cause that is unknown here", "see the broker's lo
 def find_notices(
     replicas: ReplicaManager,
     witnesses: Witnesses,
-    unreachable: Iterable[int],
+    peers: PeerTable,
     properties: BrokerProperties,
     *,
     has_no_inodes: bool,
 ) -> Steps[list[Notice]]:
-    broker_id = witnesses.broker_id
+    broker_id = peers.broker_id
     links = [
         Notice(
-            f"broker {broker_id} {BLOCKED_LINK} {each} at {broker.node_endpoint}, although both are in service",
+            f"broker {broker_id} {BLOCKED_LINK} {each} at {replicas.image.brokers[each].node_endpoint}, although both "
+            "are in service",
             f"check the firewalls between the two machines, and the address that broker {each} advertises",
         )
-        for each in unreachable
-        if (broker := replicas.image.brokers.get(each)) is not None and not broker.fenced
+        for each in peers.unreachable()
     ]
     differences = [Notice(text, SAME_VALUE_CURE) for text in witnesses.differences()]
     overdue = yield from _find_overdue(broker_id, replicas.partitions(), witnesses, properties)

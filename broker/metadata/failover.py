@@ -4,7 +4,7 @@
   Given the dead leader, it would keep trying that one for a second or more. So the response waits for the election.
 - The request may even arrive before this broker has noticed the failure. So the response first waits a moment if the
   client has just connected, or repeats its request although nothing has changed. That wait ends as soon as all other
-  brokers have responded to a ping, unless one of them has newer metadata.
+  brokers have responded to a call, unless one of them has newer metadata.
 - librdkafka forgets a broker that the metadata omits, together with the partitions that it is moving away from it. So a
   fenced broker stays in its list for a while.
 """

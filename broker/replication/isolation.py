@@ -5,7 +5,7 @@ is either cut off and already replaced, or the only survivor, and it cannot tell
 of these partitions, but acknowledges no write that its successor would lack.
 
 Silent controllers alone prove nothing: if each other broker is down or has no newer metadata, clients have no better
-broker to go to. Nor does silence count while this process is stalled.
+broker to go to.
 
 Differs from Kafka, whose isolated leader acknowledges writes with acks=1 for as long as it is cut off.
 """
@@ -13,15 +13,10 @@ Differs from Kafka, whose isolated leader acknowledges writes with acks=1 for as
 from collections.abc import Callable, Iterable
 from typing import Final
 
+from broker.peer_state.table import OVERDUE_MS, PeerTable
 from broker.replication.partition import Partition
 from broker.replication.roles import LeaderRole
 
-#: The interval at which the caller must call `on_tick`. Any further time between two calls is a stall.
-TICK_MS: Final = 250
-#: How long a heartbeat response must be overdue. With the default interval, the broker's lease has then expired.
-OVERDUE_MS: Final = 1500
-#: How long the metadata may take to arrive once the controllers respond again.
-CATCH_UP_MS: Final = 1000
 #: A heartbeat response that is overdue for this long is not explained by an election of the controllers.
 CUT_OFF_MS: Final = 5000
 
@@ -29,7 +24,8 @@ CUT_OFF_MS: Final = 5000
 class Isolation:
     """`leaders` returns the partitions that this broker leads according to its metadata."""
 
-    def __init__(self, leaders: Callable[[], Iterable[Partition]]) -> None:
+    def __init__(self, leaders: Callable[[], Iterable[Partition]], peers: PeerTable) -> None:
+        self._peers = peers
         self._leaders = leaders
         #: The partitions that are marked as isolated.
         self.partitions: list[Partition] = []
@@ -37,24 +33,14 @@ class Isolation:
         self.may_be_stale = False
         #: Whether clients are better served by another broker, if there is one. It implies `may_be_stale`.
         self.is_cut_off = False
-        #: Whether each other broker has just been found down or without newer metadata. The caller sets it.
-        self.is_confirmed_by_brokers = False
-        self._caught_up_at_ms = 0
-        self._ticked_ms: int | None = None
-        #: For how long this process was stalled since the heartbeat response became due.
-        self._stalled_ms = 0
 
-    def on_tick(self, heartbeat_overdue_ms: int, now_ms: int) -> None:
-        """Mark the isolated partitions, and unmark the others."""
-        late_ms = 0 if self._ticked_ms is None else max(0, now_ms - self._ticked_ms - TICK_MS)
-        self._ticked_ms = now_ms
-        self._stalled_ms = max(0, min(self._stalled_ms + late_ms, heartbeat_overdue_ms))
-        silence_ms = heartbeat_overdue_ms - self._stalled_ms
+    def on_tick(self) -> None:
+        """Mark the isolated partitions, and unmark the others. Call it after each tick of the table."""
+        peers = self._peers
         candidates: Iterable[Partition] = ()
-        if silence_ms >= OVERDUE_MS:
-            self._caught_up_at_ms = now_ms + CATCH_UP_MS
+        if peers.controller_silence_ms >= OVERDUE_MS:
             candidates = self._leaders()
-        elif now_ms < self._caught_up_at_ms:
+        elif peers.may_lack_metadata():
             candidates = [partition for partition in self.partitions if partition.is_isolated]
         isolated = dict.fromkeys(filter(_has_lost_its_followers, candidates))
         for partition in self.partitions:
@@ -63,10 +49,10 @@ class Isolation:
         for partition in isolated:
             partition.leading().set_isolated(on=True)
         self.partitions = list(isolated)
-        is_unconfirmed = now_ms < self._caught_up_at_ms and not self.is_confirmed_by_brokers
+        is_unconfirmed = peers.may_lack_metadata() and not peers.is_current(unless_down=True)
         self.may_be_stale = bool(isolated) or is_unconfirmed
         # A firewall can look like a closed port. So a confirmation keeps the clients here, but allows no write.
-        self.is_cut_off = is_unconfirmed and (bool(isolated) or silence_ms >= CUT_OFF_MS)
+        self.is_cut_off = is_unconfirmed and (bool(isolated) or peers.controller_silence_ms >= CUT_OFF_MS)
 
 
 def _has_lost_its_followers(partition: Partition) -> bool:

@@ -68,7 +68,7 @@ IsrState = CommittedIsr | PendingExpand | PendingShrink
 
 
 class Streamless(NamedTuple):
-    """The brokers that the controllers take for alive, but that have no replication stream to this broker."""
+    """The brokers that the controllers take for alive, but that have no stream to this broker, as behind a firewall."""
 
     brokers: frozenset[int]
     #: If such a broker has been disconnected since this time, it would have been fenced by now if it were dead.

@@ -8,7 +8,8 @@ import logging
 from collections.abc import Callable
 
 from broker.metadata.commands import Commands
-from broker.replication.isr import NO_STREAMLESS, Streamless
+from broker.peer_state.table import PeerTable
+from broker.replication.isr import Streamless
 from broker.replication.leadership import Leadership
 from broker.replication.manager import ReplicaManager
 from cluster.errors import KafkaError
@@ -42,9 +43,11 @@ class IsrUpdater:
         replicas: ReplicaManager,
         controller: Commands,
         clock: Clock,
-        streamless: Callable[[], Streamless] = lambda: NO_STREAMLESS,
+        peers: PeerTable,
+        has_stream: Callable[[int], bool],
     ) -> None:
-        self._streamless = streamless
+        self._peers = peers
+        self._has_stream = has_stream
         self._broker_id = broker_id
         self._replicas = replicas
         self._controller = controller
@@ -80,7 +83,10 @@ class IsrUpdater:
         now_ms = self._clock.now_ms()
         image = self._replicas.image
         epochs = {broker.broker_id: broker.broker_epoch for broker in image.brokers.values()}
-        proposals, streamless = [], self._streamless()
+        without_stream = (
+            each for each, broker in image.brokers.items() if broker.active and not self._has_stream(each)
+        )
+        proposals, streamless = [], Streamless(frozenset(without_stream), self._peers.alive_since_ms())
         # Idle partitions need no ISR change.
         for leadership in tuple(self._replicas.active_leaderships.leaderships):
             proposal = leadership.decide_isr(

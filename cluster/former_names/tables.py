@@ -130,7 +130,7 @@ MOVED: Final = {
     "broker.maintenance.ageing": "broker.maintenance.rolling",
     "broker.maintenance.file_watch": "broker.maintenance.repair.file_watch",
     "broker.maintenance.lost_ranges": "broker.maintenance.repair.ranges",
-    "broker.maintenance.peer_clocks": "broker.agreement.polling",
+    "broker.maintenance.peer_clocks": "broker.peer_state.polling",
     "broker.maintenance.replica_copies": "broker.maintenance.repair.replica_copies",
     "broker.maintenance.scrubber": "broker.maintenance.repair.scrubber",
     "broker.mechanisms": "broker.security.mechanisms",

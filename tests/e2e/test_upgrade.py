@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from blumfeld.sync import Admin, Producer
-from broker.agreement.polling import INTERVAL_MS
+from broker.peer_state.polling import INTERVAL_MS
 from cluster.metadata.releases import CURRENT, RELEASES
 from testkit.local.cluster import secure
 from tests.e2e import replay

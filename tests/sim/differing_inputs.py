@@ -7,7 +7,7 @@ find what is deleted or stored twice, and the producers report a final error as 
 import asyncio
 import random
 
-from broker.agreement.witnesses import RECENT_MS
+from broker.peer_state.table import RECENT_MS
 from tests.sim.scenario import NODES, SHARED_SKEW_MS
 from tests.sim.schedule import Fault, FaultKind
 from tests.sim.world import _config
@@ -122,7 +122,7 @@ class DifferingNodes:
         """A broker that is cut off remembers a wrong clock, which would make a second wrong clock the majority."""
         for broker in self._world.observer.brokers.values():
             replicas, clock = broker.server._replicas, broker.server._clock
-            for reading in replicas.witnesses._readings.values() if replicas else ():
+            for reading in replicas.witnesses._peers._readings.values() if replicas else ():
                 if abs(reading.origin_ms + clock.now_ms() - clock.host.wall_ms()) > HOUR_MS:
                     return False
         return True

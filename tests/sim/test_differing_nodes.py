@@ -6,7 +6,8 @@ import asyncio
 
 import pytest
 
-from broker.agreement.polling import INTERVAL_MS, TIMEOUT_MS
+from broker.peer_state.polling import INTERVAL_MS
+from broker.peer_state.table import TIMEOUT_MS
 from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceType
 from client.consumer.consumer import Consumer
 from client.offsets import OffsetAndMetadata

@@ -9,13 +9,14 @@ Some clients do not repeat a request whose connection was closed, so a request t
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from functools import partial
 from typing import Any, Final
 
 from broker.api.discovery.isolated_answers import ISOLATED_ANSWERS, REFUSALS, RETRY_CODES, STANDING_CODES, Answer
 from broker.api.guards.common import map_response, map_response_in_steps
-from broker.replication.isolation import OVERDUE_MS, TICK_MS, Isolation
+from broker.peer_state.table import OVERDUE_MS
+from broker.replication.isolation import Isolation
 from broker.replication.lookup import ReplicaLookup
 from broker.requests.registry import Handle
 from broker.requests.responses import CloseConnection, HandlerResult, RequestContext
@@ -31,10 +32,6 @@ from cluster.wire.schema import Api, Struct
 
 log = logging.getLogger(__name__)
 
-#: The other brokers are asked once the heartbeat response is overdue for this long, and have this long to respond.
-#: The first round then ends before `OVERDUE_MS`.
-COMPARE_AFTER_MS: Final = 250
-COMPARE_TIMEOUT_MS: Final = 1000
 #: How long a client that comes back is served before its connection is closed again.
 STAY_MS: Final = 1000
 #: A connection that is used this soon after the isolation began is closed as soon as it is `STAY_MS` old.
@@ -85,27 +82,11 @@ class Redirects:
 
         return redirecting
 
-    async def run(self) -> None:
-        while True:
-            await self._clock.sleep_ms(TICK_MS)
-            self.check()
-
-    async def compare_metadata(self, is_current: Callable[[int], Awaitable[bool]]) -> None:
-        """Ask the other brokers while the controllers are silent. See `BrokerPings.is_current`."""
-        while True:
-            await self._clock.sleep_ms(TICK_MS)
-            if self._heartbeat_overdue_ms() >= COMPARE_AFTER_MS:
-                began_ms = self._clock.now_ms()
-                is_confirmed = await is_current(COMPARE_TIMEOUT_MS)
-                # A round that outlasts its timeout may have failed because this process was stalled.
-                if is_confirmed or self._clock.now_ms() - began_ms <= COMPARE_TIMEOUT_MS + TICK_MS:
-                    self._isolation.is_confirmed_by_brokers = is_confirmed
-
     def check(self) -> None:
         """Update the isolated partitions, and start or stop sending clients away."""
         isolation = self._isolation
         was_cut_off, had_partitions = isolation.is_cut_off, bool(isolation.partitions)
-        isolation.on_tick(self._heartbeat_overdue_ms(), self._clock.now_ms())
+        isolation.on_tick()
         partitions = isolation.partitions
         left = partitions if isolation.is_cut_off else ()
         if left and not self._isolated:

@@ -5,11 +5,12 @@ from types import SimpleNamespace
 import pytest
 
 from broker.agreement.settings import AgreedSettings
-from broker.agreement.witnesses import RECENT_MS, Witnesses
-from broker.clocks import AgreedClock
+from broker.agreement.witnesses import Witnesses
+from broker.peer_state.table import RECENT_MS
 from cluster.config.properties import BrokerProperties
 from cluster.ids import Endpoint
 from cluster.metadata.releases import CURRENT
+from tests.unit.broker.peer_state.rig import peer_table
 
 DAY_MS = 86_400_000
 NOW = 1000 * DAY_MS
@@ -32,20 +33,20 @@ class Node:
             sleep_ms=None,
             call_later_ms=None,
         )
+        self.peers = peer_table(host, lambda: self.image)
+        self.settings = AgreedSettings(1, BrokerProperties.of({}))
         self.witnesses = Witnesses(
-            broker_id=1,
+            peers=self.peers,
             own_node=own_node,
-            clock=AgreedClock(host),
-            settings=AgreedSettings(1, BrokerProperties.of({})),
-            image=lambda: self.image,
+            settings=self.settings,
             is_short_of_space=lambda: self.is_short_of_space,
         )
 
     def hear(self, *broker_ids, skew_ms=0, offset=10, has_file=True):
         for each in broker_ids:
-            self.witnesses.on_broker(self.image.brokers[each], NOW + self.now_ms + skew_ms, offset)
-            self.witnesses.settings.on_file(each, self.witnesses.settings.own_file if has_file else {})
-        self.witnesses.on_round(())
+            self.peers.on_response(self.image.brokers[each], self.now_ms, NOW + self.now_ms + skew_ms, offset)
+            self.settings.on_file(each, self.settings.own_file if has_file else {})
+        self.peers.on_round(())
 
     def removes(self):
         """Return whether replicated records may be removed. Coordinators must follow the same rule."""
@@ -115,20 +116,20 @@ def test_a_witness_that_is_down_goes_on_counting_and_its_clock_too():
 def test_controllers_outvote_the_wrong_clock_of_a_broker_that_is_down():
     node = Node({1: "a", 2: "b"})
     node.hear(2, skew_ms=DAY_MS)
-    assert not node.witnesses.needs_controllers()
+    assert not node.peers.needs_controllers()
     node.now_ms += RECENT_MS + 1
-    assert (node.witnesses.needs_controllers(), node.skews()) == (True, (0, DAY_MS))
-    node.witnesses.on_controller(3, "c", NOW + node.now_ms)
-    node.witnesses.on_round([3])
+    assert (node.peers.needs_controllers(), node.skews()) == (True, (0, DAY_MS))
+    node.peers.on_controller_clock(3, "c", NOW + node.now_ms)
+    node.peers.on_round([3])
     assert node.skews() == (0, 0)
 
 
 def test_a_controller_on_this_machine_is_no_second_clock():
     node = Node({1: "a", 2: "b"})
     node.skew_ms = DAY_MS
-    node.witnesses.on_controller(3, "a", NOW + DAY_MS)
-    node.witnesses.on_controller(4, "c", NOW)
-    node.witnesses.on_round([3, 4])
+    node.peers.on_controller_clock(3, "a", NOW + DAY_MS)
+    node.peers.on_controller_clock(4, "c", NOW)
+    node.peers.on_round([3, 4])
     assert node.skews() == (0, DAY_MS)
 
 

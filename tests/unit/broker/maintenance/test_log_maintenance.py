@@ -9,7 +9,6 @@ from pathlib import Path
 import pytest
 
 from broker.agreement.witnesses import Witnesses
-from broker.clocks import AgreedClock
 from broker.log.config import LogConfig
 from broker.log.log_dir import open_log_dir
 from broker.log.reserve import DiskReserve
@@ -31,6 +30,7 @@ from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
 from tests.unit.broker.log.cleaner.compacted import final_state, keyed
 from tests.unit.broker.log.logs import NOW
+from tests.unit.broker.peer_state.rig import peer_table
 from tests.unit.controller.fakes import FakeNet, Hub, Spawner
 
 SETTINGS = {"log.cleanup.policy": "compact", "log.segment.bytes": "600", "log.cleaner.backoff.ms": "100"}
@@ -120,11 +120,9 @@ class House:
             flusher=flusher,
             backpressure=Backpressure(),
             witnesses=Witnesses(
-                broker_id=1,
+                peers=peer_table(clock, lambda: self.replicas.image),
                 own_node=[1],
-                clock=AgreedClock(clock),
                 settings=configs.agreed,
-                image=lambda: self.replicas.image,
                 is_short_of_space=lambda: False,
             ),
             reserve=DiskReserve(self.disk, 0),

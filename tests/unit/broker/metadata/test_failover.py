@@ -27,7 +27,7 @@ from cluster.wire.messages.metadata import MetadataRequest, MetadataResponse
 from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
 from tests.unit.broker.api.rig import broker_image, cluster_image, partition_image
-from tests.unit.broker.metadata.test_pings import ONE_WAY_S, three_brokers
+from tests.unit.broker.peer_state.test_polling import ONE_WAY_S, three_brokers
 
 PING_MS = round(2 * ONE_WAY_S * 1000)
 
@@ -43,7 +43,7 @@ class Case:
         self.software.name = "librdkafka"
         self.close_callbacks = {}
         self.metadata, self.leader, _ = three_brokers(with_leader(2))
-        expected_change = partial(self.metadata.pings.wait_unless_current, self.next_change)
+        expected_change = partial(self.metadata.polling.wait_unless_current, self.next_change)
         self.failover = FailoverTracker(LoopClock(), self.metadata, self.next_change, expected_change)
         self.api = MetadataApi(
             broker_id=1,

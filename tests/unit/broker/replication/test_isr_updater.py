@@ -13,6 +13,7 @@ from cluster.metadata.image import MetadataImage
 from cluster.metadata.results import AlteredPartition, PartitionsAltered
 from tests.fakes.clocks import LoopClock, ManualClock
 from tests.fakes.virtual_loop import run
+from tests.unit.broker.peer_state.rig import peer_table
 from tests.unit.broker.replication.test_manager import OLD
 
 
@@ -51,6 +52,12 @@ class Controller:
         )
 
 
+def updater_of(replicas, controller, clock):
+    return IsrUpdater(
+        broker_id=1, replicas=replicas, controller=controller, clock=clock, peers=peer_table(clock), has_stream=bool
+    )
+
+
 def test_all_changes_are_answered_and_at_most_a_hundred_are_logged(caplog):
     async def scene():
         caplog.set_level("INFO", isr_updater.log.name)
@@ -58,7 +65,7 @@ def test_all_changes_are_answered_and_at_most_a_hundred_are_logged(caplog):
         replicas = SimpleNamespace(
             image=MetadataImage(), active_leaderships=SimpleNamespace(leaderships=partitions), broker_epoch=101
         )
-        updater = IsrUpdater(broker_id=1, replicas=replicas, controller=Controller(), clock=LoopClock())
+        updater = updater_of(replicas, Controller(), LoopClock())
         task = asyncio.ensure_future(updater.run())
         await asyncio.sleep(1)
         task.cancel()
@@ -89,9 +96,7 @@ def test_slow_ticks_run_less_often():
 
     clock = LimitedClock(time_ms=0)
     active_leaderships = SlowToTick()
-    updater = IsrUpdater(
-        broker_id=1, replicas=SimpleNamespace(active_leaderships=active_leaderships), controller=None, clock=clock
-    )
+    updater = updater_of(SimpleNamespace(active_leaderships=active_leaderships), None, clock)
     with pytest.raises(TimeoutError):
         run(updater.run_timers)
     assert active_leaderships.ticks == [50, 1050, 2050, 3050]
@@ -107,5 +112,5 @@ def test_after_a_stall_the_followers_get_time_before_they_are_judged():
     ticks = []
     replicas = SimpleNamespace(active_leaderships=SimpleNamespace(tick=ticks.append))
     with pytest.raises(TimeoutError):
-        run(IsrUpdater(broker_id=1, replicas=replicas, controller=None, clock=StallingClock(time_ms=0)).run_timers)
+        run(updater_of(replicas, None, StallingClock(time_ms=0)).run_timers)
     assert ticks == [60_000 + isr_updater.STALL_MS]

@@ -1,14 +1,14 @@
 """What every API answers on a broker that has lost the controllers."""
 
-import asyncio
 from dataclasses import replace
 
 import pytest
 
 from broker.api.discovery.isolated_answers import ISOLATED_ANSWERS, REFUSALS, STANDING_CODES, Answer
-from broker.api.discovery.redirects import COMPARE_TIMEOUT_MS, FIRST_ROUND_MS, STAY_MS, Redirects
+from broker.api.discovery.redirects import FIRST_ROUND_MS, STAY_MS, Redirects
 from broker.api.guards.table import GUARDS
-from broker.replication.isolation import CUT_OFF_MS, OVERDUE_MS, Isolation
+from broker.peer_state.table import OVERDUE_MS
+from broker.replication.isolation import CUT_OFF_MS, Isolation
 from broker.requests.responses import CloseConnection, DeferredResponse, RequestContext
 from broker.requests.turns import as_future
 from cluster.errors import ErrorCode
@@ -17,13 +17,12 @@ from cluster.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
 from cluster.wire.messages.offsets import OffsetFetchRequest
 from cluster.wire.messages.transactions import InitProducerIdRequest
 from cluster.wire.schema import Api
-from tests.fakes.clocks import LoopClock
-from tests.fakes.virtual_loop import run
 from tests.unit.broker.api.guards.guarded import GuardedBroker
 from tests.unit.broker.api.guards.requests import SECRET, TOPIC, sample_requests
 from tests.unit.broker.api.guards.test_guards import codes
 from tests.unit.broker.api.rig import topic_id, turn
 from tests.unit.broker.network.wire_rig import on_loop
+from tests.unit.broker.peer_state.rig import find_all_down, peer_table
 
 
 class StaleBroker(GuardedBroker):
@@ -33,7 +32,8 @@ class StaleBroker(GuardedBroker):
         super().__init__(directory, topics, {"auto.create.topics.enable": "false"})
         self.led = [self.partition, *(self.replicas.partition(name, 0) for name in topics)]
         self.overdue_ms = 0
-        self.isolation = Isolation(lambda: self.led)
+        self.peers = peer_table(self.clock)
+        self.isolation = Isolation(lambda: self.led, self.peers)
         self.closed = set()
         self.redirects = Redirects(
             isolation=self.isolation,
@@ -50,6 +50,7 @@ class StaleBroker(GuardedBroker):
             image = replace(partition.image, replicas=(1, 2), isr=(1, 2), partition_epoch=99)
             partition.on_image(image, self.clock.now_ms())
         self.overdue_ms = overdue_ms
+        self.peers.on_tick(overdue_ms)
         self.redirects.check()
         return self
 
@@ -81,7 +82,7 @@ def apis_with(*answers):
 
 def test_every_api_has_a_row_and_one_without_is_refused(tmp_path):
     assert ISOLATED_ANSWERS.keys() == GUARDS.keys()
-    redirects = Redirects(isolation=Isolation(list), replicas=None, heartbeat_overdue_ms=int, clock=None)
+    redirects = Redirects(isolation=Isolation(list, None), replicas=None, heartbeat_overdue_ms=int, clock=None)
     with pytest.raises(AssertionError, match="New has no row"):
         redirects.wrap(Api(999, "New", versions="0", flexible="0"), print)
 
@@ -110,33 +111,13 @@ async def test_an_election_of_the_controllers_closes_no_connection(tmp_path):
 async def test_a_broker_whose_metadata_all_others_confirm_answers_as_always(tmp_path):
     healthy = await StaleBroker(tmp_path / "healthy", topics=()).lose_controllers(0, followers_too=False)
     broker = StaleBroker(tmp_path / "confirmed", topics=())
-    broker.isolation.is_confirmed_by_brokers = True
+    find_all_down(broker.peers)
     await broker.lose_controllers(CUT_OFF_MS, followers_too=False)
     for sample in sample_requests(topic_id(TOPIC)):
         responses = [await each.answer("new", sample.request, sample.version) for each in (healthy, broker)]
         assert list(codes(responses[0])) == list(codes(responses[1]))
     broker.clock.advance(STAY_MS)
     assert not broker.closed
-
-
-@pytest.mark.parametrize(("round_ms", "is_confirmed"), [(COMPARE_TIMEOUT_MS, False), (3 * COMPARE_TIMEOUT_MS, True)])
-def test_a_comparison_that_fails_counts_unless_this_broker_was_stalled(round_ms, is_confirmed):
-    async def main():
-        clock, isolation, results = LoopClock(), Isolation(list), [True]
-        redirects = Redirects(isolation=isolation, replicas=None, heartbeat_overdue_ms=lambda: OVERDUE_MS, clock=clock)
-
-        async def is_current(_timeout_ms):
-            await clock.sleep_ms(0 if results else round_ms)
-            return bool(results) and results.pop()
-
-        comparing = asyncio.ensure_future(redirects.compare_metadata(is_current))
-        await clock.sleep_ms(COMPARE_TIMEOUT_MS)
-        assert isolation.is_confirmed_by_brokers
-        await clock.sleep_ms(10 * COMPARE_TIMEOUT_MS)
-        assert isolation.is_confirmed_by_brokers == is_confirmed
-        comparing.cancel()
-
-    run(main)
 
 
 @on_loop
@@ -157,6 +138,7 @@ async def test_a_missing_topic_is_unknown_and_its_client_is_sent_away_unless_the
     request = MetadataRequest(topics=[MetadataRequestTopic(name="missing")])
     assert (await broker.answer("new", request, 9)).topics[0].error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     broker.overdue_ms = 0 if are_back else CUT_OFF_MS
+    broker.peers.on_tick(broker.overdue_ms)
     broker.redirects.check()
     broker.clock.advance(STAY_MS)
     assert bool(broker.closed) != are_back

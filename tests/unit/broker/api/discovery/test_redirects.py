@@ -12,7 +12,8 @@ from broker.api.fetch.list_offsets import OffsetsApi
 from broker.api.fetch.sessions import FetchSessions
 from broker.api.produce.handler import ProduceApi
 from broker.api.slicings import slice_all
-from broker.replication.isolation import CATCH_UP_MS, OVERDUE_MS, TICK_MS, Isolation
+from broker.peer_state.table import CATCH_UP_MS, OVERDUE_MS, TICK_MS
+from broker.replication.isolation import Isolation
 from broker.replication.leadership import ACKS_ALL
 from broker.requests.registry import ApiTable
 from broker.requests.responses import CloseConnection, RequestContext
@@ -29,6 +30,7 @@ from cluster.wire.messages.list_offsets import (
 from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from tests.fakes.clocks import ManualClock
 from tests.unit.broker.network.wire_rig import Client, on_loop, sent
+from tests.unit.broker.peer_state.rig import find_all_down, peer_table
 from tests.unit.broker.replication.rig import TOPIC_ID, WALL_MS, Stream, image, records, replica
 
 
@@ -65,7 +67,8 @@ class Leader:
                 ),
             ]
         )
-        self.isolation = Isolation(lambda: [partition])
+        self.peers = peer_table(self.clock)
+        self.isolation = Isolation(lambda: [partition], self.peers)
         self.redirects = Redirects(
             isolation=self.isolation,
             replicas=replicas,
@@ -76,6 +79,10 @@ class Leader:
             route.handle = self.redirects.wrap(route.api, sessions.wrap(route.api, route.handle))
         slice_all(self.table, self.clock, {})
 
+    def tick(self):
+        self.peers.on_tick(self.overdue_ms)
+        self.redirects.check()
+
     def lose_controllers(self):
         self.overdue_ms = OVERDUE_MS
         self.wait(0)
@@ -84,11 +91,11 @@ class Leader:
     def wait(self, duration_ms):
         for step_ms in (*[TICK_MS] * (duration_ms // TICK_MS), duration_ms % TICK_MS):
             self.clock.advance(step_ms)
-            self.redirects.check()
+            self.tick()
 
     def stall(self, duration_ms):
         self.clock.advance(TICK_MS + duration_ms)
-        self.redirects.check()
+        self.tick()
 
     def send(self, request, version, client):
         context = RequestContext(version, None, "PLAINTEXT", client, close_callbacks={})
@@ -247,7 +254,7 @@ def test_writes_resume_only_once_the_metadata_had_time_to_arrive(tmp_path):
 
 def test_a_leader_whose_peers_are_down_refuses_writes_but_keeps_its_clients(tmp_path):
     leader = Leader(tmp_path)
-    leader.isolation.is_confirmed_by_brokers = True
+    find_all_down(leader.peers)
     leader.lose_controllers()
     for _ in range(5):
         assert (leader.write(), leader.read(1).error_code) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.NONE)

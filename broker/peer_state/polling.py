@@ -1,0 +1,177 @@
+"""Fills the table of peers, and responds to the same calls of the other brokers.
+
+A *view* has a broker's clock, settings and metadata offset. All views are read periodically. Those of the unfenced
+brokers are also read in *quick rounds*: while a client waits for one, or the controllers are silent.
+"""
+
+import asyncio
+import logging
+import struct
+from collections.abc import Awaitable, Callable, Collection, Mapping
+from itertools import starmap
+from typing import Final
+
+from google.protobuf.message import DecodeError
+
+from broker.clocks import SKEW_MS_MAX
+from broker.peer_state.table import TICK_MS, TIMEOUT_MS, PeerTable
+from cluster.ids import Endpoint
+from cluster.metadata.controller_status import request_status
+from cluster.metadata.image import BrokerImage, MetadataImage
+from cluster.metadata.releases import V0_8
+from cluster.rpc.broker_pb2 import PingResponse
+from cluster.rpc.replication_pb2 import BrokerView
+from cluster.seams import Net, Refused, Unavailable
+from cluster.tasks.wakeup import Wakeup
+
+log = logging.getLogger(__name__)
+
+READ_VIEW: Final = "broker.Broker/ReadView"
+#: The calls of earlier releases for a part of a view: the metadata offset for 0.8.0, and the wall time for 0.7.0.
+PING: Final = "broker.Broker/Ping"
+READ_CLOCK: Final = "broker.Broker/ReadClock"
+#: How often all views are read, and the shortest pause between two rounds.
+INTERVAL_MS: Final = 2000
+PAUSE_MS: Final = 200
+_WALL_TIME: Final = struct.Struct("!q")
+
+
+class Polling:
+    """`own_node` has the ids of this node's brokers. `on_file` takes the settings of each view."""
+
+    def __init__(
+        self,
+        *,
+        peers: PeerTable,
+        net: Net,
+        own_node: Collection[int],
+        controllers: Callable[[], Mapping[int, Endpoint]],
+        own_file: Mapping[str, str],
+        on_file: Callable[[int, Mapping[str, str]], None],
+    ) -> None:
+        self._peers = peers
+        self._net = net
+        self._clock = peers.clock
+        self._own_node = own_node
+        self._controllers = controllers
+        self._own_file = own_file
+        self._on_file = on_file
+        #: The brokers of the last periodic round. None until a round has ended.
+        self._asked: object = None
+        self._skewed: set[int] = set()
+        #: Who waits for the next quick round. A round that has begun proves nothing to a later caller.
+        self._callers: list[Wakeup] = []
+        self._periodic_due, self._quick_due = Wakeup(), Wakeup()
+        self._clock.on_outvoted = self._periodic_due.set
+        net.serve_call(PING, self._serve_ping)
+        net.serve_call(READ_VIEW, self._serve_view)
+        net.serve_call(READ_CLOCK, self._serve_clock)
+
+    # Asking.
+
+    async def watch_controllers(self, heartbeat_overdue_ms: Callable[[], int], on_tick: Callable[[], None]) -> None:
+        while True:
+            overdue_ms = heartbeat_overdue_ms()
+            pause_ms = self._peers.on_tick(overdue_ms)
+            if overdue_ms >= TICK_MS:
+                self._quick_due.set()
+            on_tick()
+            await self._clock.sleep_ms(pause_ms)
+
+    async def wait_unless_current(self, next_change: Callable[[int], Awaitable[object]], timeout_ms: int) -> None:
+        """Like `next_change(timeout_ms)`, but return once all brokers have responded and none has newer metadata."""
+        peers, caller = self._peers, Wakeup()
+        offset, deadline_ms = peers.image().offset, self._clock.now_ms() + timeout_ms
+        self._callers.append(caller)
+        self._quick_due.set()
+        await caller.wait_at_most(self._clock, timeout_ms)
+        remaining_ms = deadline_ms - self._clock.now_ms()
+        if remaining_ms > 0 and peers.image().offset == offset and not peers.is_current(unless_down=False):
+            await next_change(remaining_ms)
+
+    async def run_quick_rounds(self) -> None:
+        while True:
+            await self._quick_due.wait()
+            callers, self._callers = self._callers, []
+            await asyncio.gather(*map(self._read_view, self._peers.unfenced()))
+            for caller in callers:
+                caller.set()
+
+    def on_image(self, image: MetadataImage) -> None:
+        if image.brokers is not self._asked:
+            self._periodic_due.set()
+
+    async def run_periodic_rounds(self, warnings: Callable[[], list[str]]) -> None:
+        """After each round, log the `warnings` that are new."""
+        peers = self._peers
+        current: list[str] = []
+        while True:
+            await self._periodic_due.wait_at_most(self._clock, INTERVAL_MS)
+            brokers = peers.image().brokers
+            if peers.broker_id in brokers:
+                known = self._controllers() if peers.needs_controllers() else {}
+                controllers = {node_id: each for node_id, each in known.items() if node_id not in self._own_node}
+                calls = *map(self._read_view, peers.with_clock()), *starmap(self._read_controller, controllers.items())
+                await asyncio.gather(*calls)
+                peers.on_round(controllers)
+                self._asked = brokers
+                logged, current = current, warnings()
+                for text in current:
+                    if text not in logged:
+                        log.warning("%s", text)
+                await self._clock.sleep_ms(PAUSE_MS)
+
+    async def _read_view(self, broker: BrokerImage) -> None:
+        asked_ms, has_view = self._clock.now_ms(), broker.feature_level_max >= V0_8.level
+        try:
+            method = READ_VIEW if has_view else READ_CLOCK
+            response = await self._net.call(broker.node_endpoint, method, b"", TIMEOUT_MS, receiver=broker.name)
+            view = BrokerView.FromString(response) if has_view else BrokerView(wall_ms=_WALL_TIME.unpack(response)[0])
+            if has_view and view.broker_id != broker.broker_id:
+                raise Unavailable("a broker of 0.8.0 has responded to a call for another")
+        except (Unavailable, DecodeError, struct.error) as error:
+            self._peers.on_failure(broker, asked_ms, is_port_closed=isinstance(error, Refused))
+            return
+        self._peers.on_response(broker, asked_ms, view.wall_ms, view.metadata_offset if has_view else None)
+        if self._peers.is_prompt(asked_ms):
+            self._log_skew(broker.broker_id, view.wall_ms - self._clock.host.wall_ms())
+        self._on_file(broker.broker_id, dict(view.settings))
+
+    async def _read_controller(self, node_id: int, address: Endpoint) -> None:
+        asked_ms = self._clock.now_ms()
+        try:
+            status = await request_status(self._net, address, TIMEOUT_MS, node_id)
+        except (Unavailable, ValueError):
+            return
+        if status.wall_ms is not None and self._peers.is_prompt(asked_ms):
+            self._peers.on_controller_clock(status.node_id, address.host, status.wall_ms)
+
+    def _log_skew(self, broker_id: int, skew_ms: int) -> None:
+        if abs(skew_ms) <= SKEW_MS_MAX:
+            self._skewed.discard(broker_id)
+        elif broker_id not in self._skewed:
+            self._skewed.add(broker_id)
+            log.warning(
+                "the clock of broker %d is %d s %s this broker's: records are deleted only when two clocks find them "
+                "old enough. Synchronize the clocks",
+                broker_id,
+                abs(skew_ms) // 1000,
+                "ahead of" if skew_ms > 0 else "behind",
+            )
+
+    # Serving.
+
+    async def _serve_ping(self, caller: str, request: bytes) -> bytes:
+        return PingResponse(metadata_offset=self._peers.image().offset).SerializeToString()
+
+    async def _serve_view(self, caller: str, request: bytes) -> bytes:
+        view = BrokerView(
+            broker_id=self._peers.broker_id,
+            wall_ms=self._clock.host.wall_ms(),
+            metadata_offset=self._peers.image().offset,
+            settings=self._own_file,
+        )
+        return view.SerializeToString(deterministic=True)
+
+    async def _serve_clock(self, caller: str, request: bytes) -> bytes:
+        return _WALL_TIME.pack(self._clock.host.wall_ms())
