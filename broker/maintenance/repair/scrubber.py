@@ -17,6 +17,8 @@ from broker.log.storage.index import IndexCheck
 from broker.log.storage.scan import FileMissing, LogCorrupt
 from broker.log.storage.segment import Segment
 from broker.log.storage.segment_indexes import INDEX_SIZE_MAX
+from broker.maintenance.pacing import Pacer
+from broker.maintenance.repair.scrub_schedule import PAUSE_MS_MAX, ScrubWindow
 from broker.maintenance.step_runner import LogChanged, StepRunner
 from broker.replication.cached_reads import when_cached
 from broker.replication.flusher import Flusher
@@ -58,18 +60,30 @@ class Scrubber:
         return self._properties.integer("blumfeld.log.scrub.bytes.per.second")
 
     async def run(self) -> None:
+        origin_ms = self._logs.catalog.running_ms() - self._clock.now_ms()
+        # The previous process may have ended in its pause.
+        start_ms = origin_ms + self._clock.now_ms() - PAUSE_MS_MAX
         while True:
-            await self._clock.sleep_ms(self._properties.integer("blumfeld.log.scrub.backoff.ms"))
+            period_ms = self._properties.integer("blumfeld.log.scrub.backoff.ms")
+            await self._clock.sleep_ms(min(period_ms, PAUSE_MS_MAX))
+            window = ScrubWindow(start_ms, origin_ms + self._clock.now_ms() + 1, period_ms)
+            start_ms = window.end_ms
             if self._bytes_per_second:
-                await self._scrub_all()
+                await self._scrub_due(window)
 
-    async def _scrub_all(self) -> None:
-        await self._reporting_errors(self._scrub_catalog())
-        for partition_log in tuple(self._logs.logs.values()):
-            await self._reporting_errors(self._scrub_small_files(partition_log))
+    async def _scrub_due(self, window: ScrubWindow) -> None:
+        pacer = Pacer(self._clock)
+        if window.includes("catalog"):
+            await self._reporting_errors(self._scrub_catalog())
+        for name, partition_log in tuple(self._logs.logs.items()):
+            if window.includes(str(name)):
+                await self._reporting_errors(self._scrub_small_files(partition_log))
             for segment in tuple(partition_log.segments):
                 if not self._bytes_per_second:
                     return
+                if not window.includes(f"{name}/{segment.base_offset}"):
+                    await pacer.step()
+                    continue
                 if segment.next_offset > partition_log.log_start_offset and not segment.is_lost:
                     await self._reporting_errors(self._scrub(partition_log, segment))
                 await self._throttle(SEGMENT_BYTES_MIN)
