@@ -159,7 +159,7 @@ class Compactor:
     def _may_be_due(self, each: PartitionLog) -> bool:
         if not each.config.compacted or each in self._failed or each in self._too_large:
             return False
-        return len(each.segments) > 1 or _has_deadline(each)
+        return len(each.segments) > 1 or _has_deadline(each) or rolling.delays_loading(each)
 
     async def _compact_if_due(self, partition: Partition, map_bytes: int, passes: int) -> bool:
         # The log may have changed while the others were looked at.
@@ -182,7 +182,7 @@ class Compactor:
         return None
 
     def _roll_if_due(self, each: PartitionLog, requested: int) -> None:
-        if each.segments.active.base_offset < requested <= each.log_end_offset:
+        if each.segments.active.base_offset < requested <= each.log_end_offset or rolling.delays_loading(each):
             each.roll()
         elif _has_deadline(each):
             each.note_arrivals()

@@ -18,8 +18,16 @@ from cluster.wire.messages.groups import (
     ListGroupsRequest,
     SyncGroupRequest,
 )
-from tests.unit.broker.api.rig import WALL_MS, cluster_image, turn
-from tests.unit.broker.coordinator.runtime_rig import COMMIT_TIMEOUT_MS, Rig, code_of, commit_of, fetch_of, offset_of
+from tests.unit.broker.api.rig import WALL_MS, cluster_image, partition_image, turn
+from tests.unit.broker.coordinator.runtime_rig import (
+    COMMIT_TIMEOUT_MS,
+    OFFSETS,
+    Rig,
+    code_of,
+    commit_of,
+    fetch_of,
+    offset_of,
+)
 from tests.unit.broker.network.wire_rig import on_loop
 
 NONE = ErrorCode.NONE
@@ -341,6 +349,23 @@ async def test_a_log_of_many_slices_is_loaded_whole(tmp_path: Path) -> None:
     rig.committed()
     found = [offset_of(rig.ask(fetch_of(f"group-{number}"), 7)) for number in range(7)]
     assert found == [294, 295, 296, 297, 298, 299, 293]
+
+
+@on_loop
+async def test_a_small_partition_is_loaded_before_a_large_one(tmp_path, caplog):
+    rig = Rig(tmp_path, replicas=(1,))
+    rig.topics[OFFSETS] = [partition_image(replicas=(1,))] * 2
+    rig.controller.image = cluster_image(rig.topics)
+    small = rig.replicas.add(OFFSETS, 1, rig.partition.log.config, min_isr=1)
+    for partition, count in ((rig.partition, 9), (small, 1)):
+        for _ in range(count):
+            key, _ = commit_record(OffsetRef("readers", "orders", 0), CommittedOffset(1, -1, "", WALL_MS))
+            rig.replicas.append_as_coordinator(partition, build_batch([NewRecord(key, None, WALL_MS)]), WALL_MS)
+        partition.on_image(partition_image(replicas=(1,), epoch=6), 0)
+    caplog.set_level("INFO", runtime.log.name)
+    rig.groups.on_image(rig.controller.image)
+    await rig.loaded()
+    assert [line.partition(":")[0] for line in caplog.messages] == [f"{OFFSETS}-1", f"{OFFSETS}-0"]
 
 
 @pytest.mark.parametrize(

@@ -14,6 +14,7 @@ from broker.log.log_dir import open_log_dir
 from broker.log.reserve import DiskReserve
 from broker.maintenance import log_maintenance
 from broker.maintenance.log_maintenance import LogMaintenance
+from broker.maintenance.rolling import LOADING_BYTES_MIN
 from broker.quotas.backpressure import Backpressure
 from broker.replication.flusher import Flusher
 from broker.replication.follower_streams import FollowerStreams
@@ -25,6 +26,7 @@ from cluster.host.disk import HostDisk, HostFile
 from cluster.ids import TopicPartition, Uuid
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import PartitionRecord, RemoveTopicRecord, TopicRecord
+from cluster.metadata.topic_names import INTERNAL_TOPICS
 from cluster.seams import Buffer
 from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
@@ -87,7 +89,7 @@ class SyncingDisk(HostDisk):
 class House:
     """Broker 1 with its log maintenance. It leads the only replica of a compacted partition."""
 
-    def __init__(self, directory: Path, properties: BrokerProperties = PROPERTIES) -> None:
+    def __init__(self, directory: Path, properties: BrokerProperties = PROPERTIES, topic: str = "t") -> None:
         self.disk = SyncingDisk(str(directory))
         clock, flusher = LoopClock(), Flusher(self.disk)
         self.logs = open_log_dir(self.disk, cluster_id="c", node_id=1, new_directory_id=Uuid(b"d" * 16))
@@ -114,6 +116,7 @@ class House:
             on_damage=lambda error: None,
             exit_disk_full=lambda reason: None,
         )
+        self.flusher = flusher
         self.keeper = LogMaintenance(
             logs=self.logs,
             replicas=self.replicas,
@@ -130,8 +133,8 @@ class House:
             properties=properties,
         )
         partition = PartitionRecord(topic_id=TOPIC_ID, partition=0, replicas=(1,), isr=(1,), leader=1, leader_epoch=0)
-        self.replicas.on_image(MetadataImage().apply((TopicRecord(topic_id=TOPIC_ID, name="t"), partition), 1, 1))
-        self.partition = self.replicas.partition("t", 0)
+        self.replicas.on_image(MetadataImage().apply((TopicRecord(topic_id=TOPIC_ID, name=topic), partition), 1, 1))
+        self.partition = self.replicas.partition(topic, 0)
 
     def fill(self) -> None:
         for number in range(60):
@@ -157,6 +160,23 @@ def test_a_dirty_log_is_compacted_and_the_progress_is_checkpointed(tmp_path: Pat
         assert log.listing.take_removed_files()
         task.cancel()
         assert (house.errors, house.ends) == ([], [])
+
+    run(scene)
+
+
+@pytest.mark.parametrize("topic", [*sorted(INTERNAL_TOPICS), "t"])
+def test_only_the_logs_of_coordinators_are_compacted_before_a_segment_is_full(tmp_path, topic):
+    async def scene():
+        house = House(tmp_path, BrokerProperties.of(SETTINGS | {"log.segment.bytes": str(2**30)}), topic)
+        task, sizes = asyncio.ensure_future(house.keeper.compactor.run()), []
+        for number in range(50):
+            house.partition.leading().append(keyed((b"key", b"%d" % number * 50_000)), 1, NOW)
+            await asyncio.sleep(1)
+            sizes.append(house.partition.log.size_bytes)
+        task.cancel()
+        assert (max(sizes) < 1.2 * LOADING_BYTES_MIN) == (topic != "t")
+        assert max(sizes) > 0.8 * LOADING_BYTES_MIN
+        assert (house.state, house.errors) == ({b"key": b"49" * 50_000}, [])
 
     run(scene)
 
