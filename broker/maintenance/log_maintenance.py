@@ -47,8 +47,6 @@ QUIET_FLUSH_BATCH = 50
 SHUTDOWN_SYNC_BATCH = 256
 #: How many logs are rolled for space in one tick.
 ROLLS_MAX = 50
-#: How often to check for changes of replicas that were deferred.
-DEFERRED_INTERVAL_MS = 50
 #: How soon retention and the expiry of producers are tried again without an agreed time.
 RECHECK_MS = 5 * INTERVAL_MS
 
@@ -265,7 +263,9 @@ class LogMaintenance:
             job = self._replicas.prepare_deferred_logs()
             if job is not None:
                 await wait_ignoring_failure(job)
-            await self._clock.sleep_ms(PAUSE_MS if self._replicas.apply_deferred() else DEFERRED_INTERVAL_MS)
+            if not self._replicas.apply_deferred():
+                await self._replicas.has_deferred.wait()
+            await self._clock.sleep_ms(PAUSE_MS)
 
     def _overdue(self) -> list[PartitionLog]:
         """Return the logs whose flush.ms has passed."""

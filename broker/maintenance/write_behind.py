@@ -17,6 +17,7 @@ from broker.log.partition_log import PartitionLog
 from broker.quotas.backpressure import Backpressure
 from broker.replication.flusher import WRITE_BACK_BYTES, Flusher
 from cluster.seams import Clock
+from cluster.tasks.wakeup import Wakeup
 
 INTERVAL_MS: Final = 100
 #: Nothing of a burst is written while the backlog is below this part of its limit.
@@ -48,6 +49,7 @@ class WriteBehind:
         self._written_bytes = 0
         self._unwritten_log_count = 0
         self._is_steady = False
+        self._due = Wakeup()
 
     @property
     def _backlog_bytes(self) -> int:
@@ -63,7 +65,7 @@ class WriteBehind:
 
     async def run(self) -> None:
         while True:
-            await self._clock.sleep_ms(INTERVAL_MS)
+            await self._due.wait()
             try:
                 while self._is_due and await self._write_round():
                     pass
@@ -83,6 +85,8 @@ class WriteBehind:
             elif now_ms - appended_ms >= _BREAK_MS:
                 busy_since_ms = now_ms
             self._is_steady = now_ms - busy_since_ms >= STEADY_MS
+            if self._is_due:
+                self._due.set()
 
     def _unwritten(self) -> list[PartitionLog]:
         """Return the logs with a backlog, the largest first."""

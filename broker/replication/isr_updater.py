@@ -4,6 +4,7 @@ This is the I/O shell around `Leadership.decide_isr`: it reads the clock, sends 
 the responses. One command is in flight at a time, with the changes of many partitions.
 """
 
+import asyncio
 import logging
 from collections.abc import Callable
 
@@ -52,6 +53,12 @@ class IsrUpdater:
         self._replicas = replicas
         self._controller = controller
         self._clock = clock
+        self._has_work = asyncio.Event()
+        replicas.active_leaderships.on_first = self._resume
+
+    def _resume(self) -> None:
+        self._replicas.active_leaderships.tick(self._clock.now_ms())
+        self._has_work.set()
 
     async def run(self) -> None:
         start_ms = self._clock.now_ms()
@@ -71,8 +78,15 @@ class IsrUpdater:
             self._replicas.active_leaderships.tick(start_ms)
 
     async def _sleep_after_work(self, start_ms: int) -> int:
-        """Sleep in proportion to the work that began at `start_ms`, and return the time afterwards."""
+        """Sleep in proportion to the work that began at `start_ms`, and return the time afterwards.
+
+        While all leaderships are idle, the sleep does not end.
+        """
         elapsed_ms = self._clock.now_ms() - start_ms
+        if not self._replicas.active_leaderships.leaderships:
+            self._has_work.clear()
+            await self._has_work.wait()
+            start_ms, elapsed_ms = self._clock.now_ms(), 0
         sleep_ms = max(TICK_MS, SLEEP_FACTOR * elapsed_ms)
         await self._clock.sleep_ms(sleep_ms)
         if self._clock.now_ms() - start_ms - elapsed_ms - sleep_ms >= STALL_MS:

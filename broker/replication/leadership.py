@@ -54,13 +54,15 @@ _ISR_REJECTED = frozenset((ErrorCode.INELIGIBLE_REPLICA, ErrorCode.INVALID_REQUE
 class ActiveLeaderships:
     """The leaderships of a broker that need timer ticks. Most are idle and need none."""
 
-    __slots__ = ("leaderships", "ticked_ms")
+    __slots__ = ("leaderships", "on_first", "ticked_ms")
 
     def __init__(self) -> None:
         #: An ordered set, by time of activation.
         self.leaderships: dict[Leadership, None] = {}
         #: The followers of all idle leaderships were caught up as of this time.
         self.ticked_ms = 0
+        #: Called before a leadership is added to an empty set, which gets no ticks.
+        self.on_first: Callable[[], None] = lambda: None
 
     def tick(self, now_ms: int) -> None:
         self.ticked_ms = now_ms
@@ -245,6 +247,8 @@ class Leadership:
         """Mark this leadership as needing timer ticks."""
         active = self._active
         if self not in active.leaderships:
+            if not active.leaderships:
+                active.on_first()
             active.leaderships[self] = None
             # Catch up on the ticks that were skipped while it was idle.
             for follower in self.role.followers.values():

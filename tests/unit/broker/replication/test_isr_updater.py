@@ -7,6 +7,7 @@ import pytest
 
 from broker.replication import isr_updater
 from broker.replication.isr_updater import IsrUpdater
+from broker.replication.leadership import ActiveLeaderships
 from cluster.errors import ErrorCode
 from cluster.metadata.commands import IsrMember, PartitionAlteration
 from cluster.metadata.image import MetadataImage
@@ -82,7 +83,7 @@ def test_slow_ticks_run_less_often():
 
     class SlowToTick:
         def __init__(self):
-            self.ticks = []
+            self.ticks, self.leaderships = [], ["one"]
 
         def tick(self, now_ms):
             self.ticks.append(now_ms)
@@ -110,7 +111,24 @@ def test_after_a_stall_the_followers_get_time_before_they_are_judged():
             self.time_ms += delay_ms if self.time_ms else 60_000
 
     ticks = []
-    replicas = SimpleNamespace(active_leaderships=SimpleNamespace(tick=ticks.append))
+    replicas = SimpleNamespace(active_leaderships=SimpleNamespace(tick=ticks.append, leaderships=["one"]))
     with pytest.raises(TimeoutError):
         run(updater_of(replicas, None, StallingClock(time_ms=0)).run_timers)
     assert ticks == [60_000 + isr_updater.STALL_MS]
+
+
+def test_idle_leaderships_get_no_ticks_and_their_followers_count_as_caught_up():
+    async def scene():
+        clock, active, sleeps = LoopClock(), ActiveLeaderships(), []
+        sleep_ms = clock.sleep_ms
+        clock.sleep_ms = lambda delay_ms: (sleeps.append(delay_ms), sleep_ms(delay_ms))[1]
+        task = asyncio.ensure_future(updater_of(SimpleNamespace(active_leaderships=active), None, clock).run_timers())
+        await asyncio.sleep(20)
+        assert not sleeps
+        active.on_first()
+        assert active.ticked_ms == clock.now_ms()
+        await asyncio.sleep(20)
+        assert sleeps == [isr_updater.TICK_MS]
+        task.cancel()
+
+    run(scene)
