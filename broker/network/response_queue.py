@@ -151,7 +151,9 @@ class ResponseQueue:
         slots, self._slots = self._slots, deque()
         self.size_bytes = self.requests = self.unanswered = 0
         for slot in slots:
-            match slot.deferred:
+            # Both kinds refer to their slot, and only the garbage collector would free that cycle.
+            pending, slot.deferred = slot.deferred, None
+            match pending:
                 case None:
                     pass
                 case DeferredResponse() as deferred:

@@ -505,6 +505,17 @@ async def test_a_disconnect_cancels_pending_requests() -> None:
 
 
 @on_loop
+async def test_a_request_that_waited_at_the_disconnect_leaves_no_reference_cycle() -> None:
+    client = Client()
+    client.send(sync_group(1) + list_groups(2))
+    await turn()
+    slots = list(client.connection._responses._slots)
+    assert [slot.deferred is None for slot in slots] == [False, False]
+    client.lose()
+    assert [slot.deferred for slot in slots] == [None, None]
+
+
+@on_loop
 async def test_finishing_completes_requests_in_flight_and_accepts_no_more() -> None:
     client = Client()
     client.send(sync_group(1))

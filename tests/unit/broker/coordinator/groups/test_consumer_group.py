@@ -1,5 +1,6 @@
 """A consumer group of KIP-848 as its members see it, event by event."""
 
+import gc
 from dataclasses import replace
 
 import pytest
@@ -44,6 +45,12 @@ def test_the_first_member_is_assigned_all_partitions_immediately() -> None:
     assert response.member_epoch == 2
     assert assigned(response) == ALL
     assert rig.group().state == "Stable"
+
+
+def test_a_group_is_freed_without_the_garbage_collector():
+    group = one_member().group()
+    gc.collect()
+    assert gc.get_referrers(group) == []
 
 
 def test_an_unchanged_heartbeat_gets_no_assignment() -> None:
