@@ -11,46 +11,62 @@ import click
 from cli.repeated_options import warn_of_repeated_options
 from cluster import PACKAGE_PREFIX
 
-#: Subcommand -> its one-line summary, in the order shown by --help.
-COMMANDS = {
-    "demo": "Show a leader failover on three nodes in ten seconds.",
-    "up": "Start a cluster on this machine.",
-    "down": "Stop a local cluster.",
-    "run": "Run a command with a temporary cluster; test it for lost records.",
-    "node": "Add, remove, kill, stop, pause, cut off nodes of a local cluster.",
-    "chaos": "Inject faults into a local cluster on a random schedule.",
-    "fault": "Delay, hold, refuse requests to a local cluster; lose responses.",
-    "console": "Serve a live web page for any cluster.",
-    "registry": "Serve a schema registry for any cluster.",
-    "rest-proxy": "Serve records over HTTP for any cluster.",
-    "watch": "Show nodes, leaders and decisions live in the terminal.",
-    "verify": "Check any cluster for lost, duplicated, reordered records.",
-    "explain": "Show what changed in a cluster, when and why.",
-    "doctor": "Find out why a client cannot use a cluster.",
-    "backup": "Copy a running cluster into a folder.",
-    "restore": "Restore a backup into a new cluster.",
-    "store": "Check an object store; list the objects that are needed.",
-    "mirror": "Copy and follow any Kafka with every offset kept.",
-    "salvage": "Recover metadata or records after disks were lost.",
-    "serve": "Run one node from a server.properties.",
-    "config": "Check a server.properties; look up its keys.",
-    "cluster": "Check a cluster's health; configure, balance its brokers.",
-    "topic": "Create, list, describe, move, delete topics.",
-    "produce": "Send lines of standard input as records.",
-    "consume": "Print, search, count, export records.",
-    "replay": "Send dead letters back; copy a selection of records.",
-    "cat": "Produce, consume and list with the flags of kcat.",
-    "schema": "List, show, register, check, compare, delete schemas.",
-    "group": "List, describe, seek, delete consumer groups.",
-    "transaction": "List, describe, abort transactions; find hanging ones.",
-    "user": "Create, list, delete users and their passwords.",
-    "acl": "Manage access control lists.",
-    "quota": "Set and list client quotas.",
-    "quorum": "Show the controllers; add and remove voters while the cluster runs.",
-    "feature": "List features of a cluster; raise and lower their levels.",
-    "completion": "Print a shell completion script.",
+#: The sections of --help, each with its subcommands and their summaries.
+_SECTIONS = {
+    "A cluster on this machine": {
+        "demo": "Show a leader failover on three nodes in ten seconds.",
+        "up": "Start a cluster on this machine.",
+        "down": "Stop a local cluster.",
+        "node": "Add, remove, kill, stop, pause, cut off nodes of a local cluster.",
+    },
+    "Records and topics": {
+        "produce": "Send lines of standard input as records.",
+        "consume": "Print, search, count, export records.",
+        "replay": "Send dead letters back; copy a selection of records.",
+        "cat": "Produce, consume and list with the flags of kcat.",
+        "topic": "Create, list, describe, move, delete topics.",
+        "group": "List, describe, seek, delete consumer groups.",
+        "transaction": "List, describe, abort transactions; find hanging ones.",
+        "schema": "List, show, register, check, compare, delete schemas.",
+    },
+    "Testing": {
+        "run": "Test your program: a temporary cluster, and --chaos for a verdict.",
+        "fault": "Delay, hold or refuse chosen requests, for your own tests.",
+        "verify": "Test any cluster: write, read back, and count lost records.",
+        "chaos": "Fail nodes of a local cluster at random, beside verify or a program.",
+    },
+    "Watching a cluster": {
+        "console": "Serve a live web page for any cluster.",
+        "watch": "Show nodes, leaders and decisions live in the terminal.",
+        "explain": "Show what changed in a cluster, when and why.",
+        "doctor": "Find out why a client cannot use a cluster.",
+    },
+    "Running servers": {
+        "serve": "Run one node from a server.properties.",
+        "config": "Check a server.properties; look up its keys.",
+        "registry": "Serve a schema registry for any cluster.",
+        "rest-proxy": "Serve records over HTTP for any cluster.",
+    },
+    "Administration": {
+        "cluster": "Check a cluster's health; configure, balance its brokers.",
+        "quorum": "Show the controllers; add and remove voters while the cluster runs.",
+        "feature": "List features of a cluster; raise and lower their levels.",
+        "user": "Create, list, delete users and their passwords.",
+        "acl": "Manage access control lists.",
+        "quota": "Set and list client quotas.",
+    },
+    "Copies and recovery": {
+        "backup": "Copy a running cluster into a folder.",
+        "restore": "Restore a backup into a new cluster.",
+        "store": "Check an object store; list the objects that are needed.",
+        "mirror": "Copy and follow any Kafka with every offset kept.",
+        "salvage": "Recover metadata or records after disks were lost.",
+    },
+    "The shell": {
+        "completion": "Print a shell completion script.",
+    },
 }
-
+COMMANDS = {name: summary for section in _SECTIONS.values() for name, summary in section.items()}
 
 #: Subcommand -> its module, for those that are not in `cli.NAME.command`.
 _MODULES = {
@@ -114,8 +130,10 @@ class LazyGroup(click.Group):
             raise
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        with formatter.section("Commands"):
-            formatter.write_dl(list(COMMANDS.items()))
+        width = max(map(len, COMMANDS))
+        for title, commands in _SECTIONS.items():
+            with formatter.section(title):
+                formatter.write_dl([(name.ljust(width), summary) for name, summary in commands.items()])
 
 
 def _show_version(context: click.Context, _: click.Parameter, is_set: bool) -> None:
