@@ -38,6 +38,7 @@ nav:
       - docs/disaster-recovery.md
       - docs/migrating.md
       - docs/upgrading.md
+      - docs/upgrading-before-0-7.md
       - docs/performance.md
       - docs/limits.md
   - Troubleshooting:
