@@ -80,7 +80,7 @@ def run(command: Coroutine[Any, Any, None]) -> None:
     import asyncio
 
     # The commands report problems in their own words.
-    problem_log.silence()
+    problem_log.silence(except_addresses=True)
     try:
         asyncio.run(command)
     except KafkaError as error:

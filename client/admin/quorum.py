@@ -132,7 +132,7 @@ class QuorumAdmin(AdminCalls):
     async def _probe(self, endpoint: Endpoint, deadline: Deadline) -> _Probe | KafkaError:
         """Describe the quorum through one broker. Return only an error if that broker is unreachable."""
         cluster = Cluster(self._cluster.config)
-        cluster.preferred_broker = endpoint
+        cluster.prefer(endpoint, self._cluster)
         async with QuorumAdmin(cluster=cluster) as admin:
             try:
                 await admin.open(deadline.cap(deadline.timeout_ms))

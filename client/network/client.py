@@ -8,6 +8,7 @@ Source: KIP-302 and KIP-899 (bootstrap again when every known broker is gone), K
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Hashable, Iterable, Mapping
+from contextlib import suppress
 from enum import Enum, auto
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
@@ -23,6 +24,7 @@ from client.errors import (
     timed_out,
 )
 from client.network.connection import Connection, ConnectionSettings
+from client.network.dialer import Dialer, identify
 from client.network.metadata import Broker, ClusterDescription, MetadataCache, TopicMetadata
 from client.network.problem_log import ProblemLog
 from client.network.retry import STALE_METADATA, TRANSIENT, TRANSIENT_OR_UNKNOWN_TOPIC, Backoff, Deadline
@@ -90,7 +92,7 @@ class Cluster:
         self.falls_back = False
         #: The broker that received the last metadata request.
         self._last_metadata_endpoint: Endpoint | None = None
-        self._settings = ConnectionSettings(
+        settings = ConnectionSettings(
             client_id=config.client_id,
             connect_timeout_ms=config.socket_connection_setup_timeout_ms,
             request_timeout_ms=config.request_timeout_ms,
@@ -98,6 +100,7 @@ class Cluster:
             tls=_load_tls(config),
             credentials=_load_credentials(config, self.clock),
         )
+        self._dialer = Dialer(config.bootstrap_servers, settings, self.clock, self.metadata, self._ask_bootstrap)
         self._connections: dict[tuple[Endpoint, Channel], Connection] = {}
         self._opening: dict[tuple[Endpoint, Channel], asyncio.Task[Connection]] = {}
         #: The timeout of each pending connection attempt, kept so that the attempt can be ended early.
@@ -217,6 +220,11 @@ class Cluster:
                 except KafkaError:
                     # The error of the server that was reachable says more.
                     raise error from None
+
+    def prefer(self, endpoint: Endpoint | None, known_to: "Cluster") -> None:
+        """Set `preferred_broker` to an address from another client of this cluster, and expect that client's id."""
+        self.preferred_broker = endpoint
+        self._set_cluster_id(known_to._dialer.cluster_id)
 
     async def connection(self, node_id: int, channel: Channel = Channel.MAIN) -> Connection:
         """Return the connection to a broker, opening it if necessary. Raises ClientError."""
@@ -409,6 +417,7 @@ class Cluster:
             metadata = await connection.call(
                 MetadataRequest(topics=[], allow_auto_topic_creation=False), timeout_ms=timeout_ms
             )
+            self._learn_cluster_id(connection, metadata.cluster_id)
             return ClusterDescription(
                 cluster_id=metadata.cluster_id, controller_id=metadata.controller_id, brokers=brokers_of(metadata)
             )
@@ -418,6 +427,7 @@ class Cluster:
         response = await connection.call(request, timeout_ms=timeout_ms)
         if response.error_code != ErrorCode.NONE:
             raise failure(response.error_code, "cluster", response.error_message)
+        self._learn_cluster_id(connection, response.cluster_id)
         brokers: dict[bool, list[Broker]] = {False: [], True: []}
         for each in sorted(response.brokers, key=lambda each: each.broker_id):
             broker = Broker(each.broker_id, Endpoint(each.host, each.port), each.rack, each.machine or None)
@@ -455,7 +465,26 @@ class Cluster:
         if not response.brokers:
             connection.abort("the broker's metadata lists no brokers")
             raise disconnected(f"broker {connection.endpoint}", "its metadata lists no brokers yet")
+        self._learn_cluster_id(connection, response.cluster_id)
         return response
+
+    async def _ask_bootstrap(self) -> None:
+        with suppress(ClientError):
+            connection = await self._connect_to_any(self._shuffled(self.config.bootstrap_servers))
+            self._set_cluster_id((await identify(connection)).cluster_id)
+
+    def _learn_cluster_id(self, source: Connection, cluster_id: str | None) -> None:
+        if source.endpoint in self.config.bootstrap_servers:
+            self._set_cluster_id(cluster_id)
+
+    def _set_cluster_id(self, cluster_id: str | None) -> None:
+        previous = self._dialer.cluster_id
+        self._dialer.cluster_id = cluster_id or previous
+        if previous not in (None, self._dialer.cluster_id):
+            self._stale = True
+            for connection in self._connections.values():
+                if connection.endpoint not in self.config.bootstrap_servers:
+                    connection.abort(f"the bootstrap servers now belong to cluster {cluster_id}")
 
     async def _refresh_forever(self) -> None:
         backoff = self.backoff()
@@ -503,9 +532,7 @@ class Cluster:
     async def _open(self, key: tuple[Endpoint, Channel]) -> Connection:
         try:
             async with asyncio.timeout(None) as self._open_timeouts[key]:
-                connection = await Connection.open(
-                    key[0], self._settings, self.clock, settings_work=bool(self.metadata.brokers)
-                )
+                connection = await self._dialer.open(key[0])
         except TimeoutError:
             raise disconnected(f"broker {key[0]}", _FENCED_REASON) from None
         except AuthenticationError as error:
@@ -548,13 +575,13 @@ class Cluster:
 
     def _pending_operations(self) -> dict[Hashable, Endpoint] | None:
         """Return the pending connection attempts and requests for `StallWatch`, or None if nothing is open."""
-        connections = [connection for connection in self._connections.values() if connection.is_open]
+        connections = [(key[0], connection) for key, connection in self._connections.items() if connection.is_open]
         if not connections and not self._opening:
             return None
         operations: dict[Hashable, Endpoint] = {task: endpoint for (endpoint, _), task in self._opening.items()}
-        for connection in connections:
+        for endpoint, connection in connections:
             if connection.oldest_in_flight is not None:
-                operations[connection, connection.oldest_in_flight] = connection.endpoint
+                operations[connection, connection.oldest_in_flight] = endpoint
         return operations
 
     async def _disconnect_fenced(self, stalled: set[Endpoint]) -> None:

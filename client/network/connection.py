@@ -40,8 +40,9 @@ ResponseT = TypeVar("ResponseT", bound=Response)
 
 #: Maximum number of requests in flight on one connection.
 IN_FLIGHT_MAX: Final = 1000
-#: Version 5 adds nothing that this client uses, and would cost a round trip with older brokers.
+#: Negotiating in version 5 would cost a round trip with older brokers.
 _API_VERSIONS_VERSION: Final = 4
+_FIRST_VERSION_WITH_BROKER: Final = 5
 #: Responses up to this size are received into a shared buffer and copied out. A larger one gets its own buffer.
 _SHARED_BUFFER_SIZE: Final = 64 * 1024
 #: Unsent bytes above which `is_writable` becomes false.
@@ -240,6 +241,9 @@ class Connection:
         """The correlation id of the request whose response comes next; None if there is none."""
         return self._in_flight[0].correlation_id if self._in_flight else None
 
+    def supports(self, api: Api) -> bool:
+        return api.key in self._versions
+
     def version_for(self, api: Api, version_max: int | None = None) -> int:
         """Return the highest version, up to `version_max`, that both the client and the broker support.
 
@@ -287,6 +291,14 @@ class Connection:
     async def round_trip(self) -> None:
         """Wait until the broker has read all earlier requests. Raises ClientError."""
         await self.call(_versions_request())
+
+    async def is_broker(self, cluster_id: str, node_id: int) -> bool | None:
+        """Return whether the peer is this broker, or None if the peer is too old to tell. Raises ClientError."""
+        if _FIRST_VERSION_WITH_BROKER not in self._versions.get(API_VERSIONS.key, ()):
+            return None
+        request = _versions_request()
+        request.cluster_id, request.node_id = cluster_id, node_id
+        return (await self.call(request)).error_code == ErrorCode.NONE
 
     def abort(self, reason: str = "this client closed the connection") -> None:
         """Close the connection and fail the requests in flight with `reason`. Idempotent."""

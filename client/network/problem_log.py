@@ -5,12 +5,14 @@ They go to the logger `blumfeld.client`. If a program has not configured logging
 
 import logging
 from collections.abc import Hashable
+from functools import lru_cache
 from typing import Final
 
 from cluster.diagnostics.rate_limited_log import RateLimitedLog
 from cluster.seams import Clock
 
 log: Final = logging.getLogger("blumfeld.client")
+_address_log: Final = log.getChild("addresses")
 
 #: A problem that lasts is logged again after this time.
 REPEAT_MS: Final = 60_000
@@ -36,7 +38,15 @@ class ProblemLog:
         self._lines.warn(text)
 
 
-def silence() -> None:
+@lru_cache(maxsize=_PROBLEMS_MAX)
+def warn_of_address(text: str) -> None:
+    """Log once, for all clients of this process, that an advertised address is not used."""
+    _address_log.warning("%s", "".join(each if each.isprintable() else "?" for each in text))
+
+
+def silence(*, except_addresses: bool = False) -> None:
     """Keep Python from printing the warnings. Handlers that the program configures still get them."""
+    if except_addresses and logging.lastResort and not logging.root.handlers:
+        _address_log.addHandler(logging.lastResort)
     if not log.handlers:
         log.addHandler(logging.NullHandler())

@@ -65,7 +65,7 @@ class Session:
     @property
     def admin(self) -> Admin:
         """The client for the user's requests. It prefers the broker from which the monitor reads metadata."""
-        self._cluster.preferred_broker = self.monitor.source
+        self.monitor.share_source(self._cluster)
         return Admin(cluster=self._cluster)
 
     @property

@@ -85,6 +85,10 @@ class Monitor:
         """The broker that the latest metadata came from."""
         return self._cluster.preferred_broker
 
+    def share_source(self, cluster: Cluster) -> None:
+        """Make another client of this cluster prefer `source`."""
+        cluster.prefer(self.source, self._cluster)
+
     async def close(self) -> None:
         if self._details is not None:
             self._details.cancel()

@@ -4,6 +4,8 @@ import contextlib
 import json
 import os
 import socket
+import subprocess
+import sys
 from functools import partial
 from pathlib import Path
 
@@ -14,6 +16,7 @@ from cli import options
 from cli.options import DEFAULT_SERVER, SERVERS_VARIABLE, duration_ms
 from cli.topic.command import topic
 from cluster.ids import Endpoint
+from cluster.wire.messages.api_versions import API_VERSIONS
 from node.runtime import node_lock
 from tests.unit.cli.conftest import Run
 from tests.unit.client.fake_cluster import FakeCluster
@@ -205,6 +208,8 @@ def test_a_cluster_file_with_servers_of_the_wrong_type_is_rejected_with_a_clear_
 @pytest.mark.parametrize("command", ["produce t", "consume t -e", "topic create u"])
 def test_an_advertised_address_that_fails_is_named_with_its_cure(fake, run, command):
     fake.add_topic("t")
+    # These brokers are too old to tell their ids, so no bootstrap address can be used instead.
+    fake.versions[API_VERSIONS] = range(5)
     with socket.socket() as unused:
         unused.bind(("127.0.0.1", 0))
         for broker in fake.brokers.values():
@@ -212,3 +217,12 @@ def test_an_advertised_address_that_fails_is_named_with_its_cure(fake, run, comm
         result = run(*command.split(), "--timeout", "500ms", given="a")
     assert f"advertises {broker.endpoint}" in result.stderr
     assert "set its advertised.listeners" in result.stderr
+
+
+def test_a_command_warns_once_if_it_uses_a_bootstrap_address_instead_of_the_advertised_one(fake):
+    servers = fake.bootstrap_servers
+    fake.add_topic("t")
+    fake.brokers[1].endpoint = Endpoint("127.0.0.1", 1)
+    command = [sys.executable, "-m", "blumfeld", "produce", "t", "-b", servers]
+    done = subprocess.run(command, input="a", text=True, capture_output=True, timeout=60, check=True)
+    assert done.stderr.count("broker 1 advertises 127.0.0.1:1 ") == 1

@@ -188,6 +188,7 @@ class FakeCluster:
         tls: ssl.SSLContext | None = None,
         logins: FakeLogins | None = None,
     ) -> None:
+        self.cluster_id = "fake"
         self.tls = tls
         self.logins = logins
         self.versions = {api: api.versions for api in SERVED} | dict(versions or {})
@@ -341,6 +342,8 @@ class FakeBroker:
 
 
 def answer_versions(broker: FakeBroker, request: Any) -> Response:
+    if request.cluster_id and (request.cluster_id, request.node_id) != (broker.cluster.cluster_id, broker.node_id):
+        return ApiVersionsResponse(error_code=ErrorCode.REBOOTSTRAP_REQUIRED)
     return ApiVersionsResponse(
         api_keys=[
             ApiVersion(api_key=api.key, min_version=versions.start, max_version=versions.stop - 1)
@@ -376,7 +379,7 @@ def answer_metadata(broker: FakeBroker, request: metadata.MetadataRequest) -> me
             metadata.MetadataResponseBroker(node_id=node_id, host=peer.endpoint.host, port=peer.endpoint.port)
             for node_id, peer in cluster.brokers.items()
         ],
-        cluster_id="fake",
+        cluster_id=cluster.cluster_id,
         controller_id=1,
         topics=[_topic_metadata(cluster, name) for name in names],
     )
@@ -391,7 +394,7 @@ def answer_describe_cluster(broker: FakeBroker, request: cluster_admin.DescribeC
         for node_id, peer in broker.cluster.brokers.items()
         if request.include_fenced_brokers or node_id not in fenced
     ]
-    return cluster_admin.DescribeClusterResponse(cluster_id="fake", controller_id=1, brokers=brokers)
+    return cluster_admin.DescribeClusterResponse(cluster_id=broker.cluster.cluster_id, controller_id=1, brokers=brokers)
 
 
 def answer_describe_quorum(broker: FakeBroker, request: Any) -> Response:
