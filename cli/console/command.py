@@ -87,6 +87,8 @@ def announcement(name: str | None, host: str, address: str, port: int, token: st
 
     if address not in _LOOPBACK_BY_WILDCARD:
         return f"console: {console_url(name or host, port, token)}"
+    # A socket for both families reports the wildcard of IPv6.
+    address = host if host in _LOOPBACK_BY_WILDCARD else address
     return (
         f"console: {console_url(name or _LOOPBACK_BY_WILDCARD[address], port, token)}\n"
         f"it listens on every interface ({address}) without TLS: anyone with the token can use port {port}"

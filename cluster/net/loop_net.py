@@ -44,7 +44,6 @@ UNAUTHENTICATED_TIMEOUT_S: Final = 15.0
 UNAUTHENTICATED_BYTES_MAX: Final = 64 * 1024
 
 _BACKLOG: Final = 1024
-_ANY_ADDRESS: Final = ("0.0.0.0", "::")
 #: How long a handler may keep running after its stream broke.
 _HANDLER_END_S: Final = 5.0
 _REASON_CHARS_MAX: Final = 500
@@ -200,8 +199,7 @@ class LoopNet:
     async def start(self, listen: Endpoint) -> Endpoint:
         """Listen on a dedicated port for nodes. Not needed if a client listener calls `accept`."""
         port = self._port = self._security.port(self)
-        # As in Java, either wildcard address means both IPv4 and IPv6.
-        number = await port.bind(Endpoint("" if listen.host in _ANY_ADDRESS else listen.host, listen.port), _BACKLOG)
+        number = await port.bind(listen, _BACKLOG)
         warn = self._warnings.warn
         port.start(lambda: self._kafka_clients(warn), _NoConnectionLimits(warn))
         return Endpoint(listen.host, number)

@@ -11,6 +11,7 @@ from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from typing import Any, Final, Protocol
 
+from cluster.config.addresses import ANY_ADDRESS
 from cluster.ids import Endpoint
 from cluster.net.first_bytes import FIRST_BYTES_MAX, TLS_HANDSHAKE, is_node
 from cluster.net.loopback import stop_pacing_on_loopback
@@ -224,7 +225,9 @@ async def peek(client: socket.socket) -> bytes:
 
 def _bind(bind: Endpoint) -> list[socket.socket]:
     """Return a bound socket for each address of the host, all with the same port number. Raises OSError."""
-    found = socket.getaddrinfo(bind.host or None, bind.port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
+    # As in Java, either wildcard address means both IPv4 and IPv6.
+    host = None if bind.host in ANY_ADDRESS else bind.host
+    found = socket.getaddrinfo(host, bind.port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
     sockets: list[socket.socket] = []
     errors: list[OSError] = []
     for family, address in dict.fromkeys((info[0], info[4]) for info in found):

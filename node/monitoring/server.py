@@ -2,7 +2,6 @@
 
 import logging
 import signal
-import socket
 import threading
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
@@ -12,6 +11,7 @@ from typing import Any, Final
 import uvicorn
 
 from cluster.config.node import NodeConfig
+from cluster.net.listening import listening_socket
 from node.monitoring.channel import Channel
 from node.monitoring.endpoints import Endpoints, text_page
 from tools.http.protocol import EvictingHttpProtocol
@@ -29,8 +29,7 @@ def serve_metrics(
     """Serve the metrics port until the process is killed. Raises OSError if the port cannot be bound."""
     bind = config.metrics_bind
     assert bind is not None, "the monitor runs only on a node with a metrics port"
-    family = socket.AF_INET6 if ":" in bind.host else socket.AF_INET
-    listening = socket.create_server((bind.host, bind.port), family=family)
+    listening = listening_socket(bind.host, bind.port)
     # Ctrl-C and hangups reach the whole process group, but the monitor must report until the roles have stopped.
     for number in (signal.SIGINT, signal.SIGHUP):
         signal.signal(number, signal.SIG_IGN)

@@ -15,6 +15,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
+from cluster.net.listening import listening_socket
 from node.runtime import node_lock
 from node.runtime.processes import describe_exit, fork
 from testkit.local.cluster import CLUSTER_FILE, HOST, LocalCluster
@@ -30,13 +31,12 @@ _FAILED_STARTS_MAX: Final = 3
 
 def listen(host: str, port: int | None, default_port: int) -> socket.socket:
     """Listen on `port`. Without one, use the default port, or any free port if that is taken. Raises OSError."""
-    family = socket.AF_INET6 if ":" in host else socket.AF_INET
     try:
-        return socket.create_server((host, default_port if port is None else port), family=family)
+        return listening_socket(host, default_port if port is None else port)
     except OSError:
         if port is not None:
             raise
-        return socket.create_server((host, 0), family=family)
+        return listening_socket(host, 0)
 
 
 def start(

@@ -13,6 +13,7 @@ import uvicorn
 from cluster.config.tls import CertificateStores
 from cluster.ids import Endpoint
 from cluster.net.certificates import RenewableCertificates, RenewableContext, key_pair_context, watch_expiry
+from cluster.net.listening import listening_socket
 from tools.http.protocol import EvictingHttpProtocol
 
 #: Beyond this many connections with a request in progress, requests get 503.
@@ -32,8 +33,7 @@ class _Protocol(EvictingHttpProtocol):
 
 def listen_and_run(bind: Endpoint, serve: Callable[[socket.socket], Coroutine[Any, Any, None]]) -> None:
     """Open the port, and run `serve` until it ends or is interrupted. Raises OSError."""
-    family = socket.AF_INET6 if ":" in bind.host else socket.AF_INET
-    with socket.create_server((bind.host, bind.port), family=family) as listener, suppress(KeyboardInterrupt):
+    with listening_socket(bind.host, bind.port) as listener, suppress(KeyboardInterrupt):
         asyncio.run(serve(listener))
 
 

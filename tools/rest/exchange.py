@@ -7,6 +7,8 @@ from functools import cached_property
 from typing import Any, Final
 from urllib.parse import parse_qsl
 
+from cluster.ids import Endpoint
+from cluster.security.hosts import client_host
 from tools.http.arguments import Arguments
 from tools.http.send_queue import SendQueue
 from tools.rest import json_text
@@ -72,7 +74,7 @@ class Exchange:
         """The address under which the caller has reached this proxy, also through a reverse proxy."""
         scheme = "https" if self.headers.get("x-forwarded-proto") == "https" else self._scope["scheme"]
         prefix = self.headers.get("x-forwarded-prefix", "").rstrip("/")
-        host = self.headers.get("host") or "{}:{}".format(*self._scope["server"])
+        host = self.headers.get("host") or Endpoint(client_host(self._scope["server"][0]), self._scope["server"][1])
         return f"{scheme}://{host}{prefix if _PREFIX.fullmatch(prefix) else ''}"
 
     @property
