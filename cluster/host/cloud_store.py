@@ -78,7 +78,8 @@ class CloudStore:
         timeout = timedelta(milliseconds=timeout_ms)
         options: dict[str, Any] = {"timeout": timeout}
         # With any client option, obstore ignores those of the environment.
-        if config.get("endpoint", "").startswith("http://") or os.environ.get("AWS_ALLOW_HTTP", "").lower() == "true":
+        endpoint = config.get("endpoint") if self._access is None else self._access.endpoint
+        if (endpoint or "").startswith("http://") or os.environ.get("AWS_ALLOW_HTTP", "").lower() == "true":
             options["allow_http"] = True
         if settings.scheme == "s3" and (bundle := os.environ.get("AWS_CA_BUNDLE")):
             try:

@@ -6,6 +6,7 @@ the sources of keys is that of Amazon's SDKs.
 
 import configparser
 import os
+import re
 from collections.abc import Mapping
 from dataclasses import field
 from typing import Final, NamedTuple
@@ -45,34 +46,38 @@ def s3_access(settings: StoreSettings, environment: Mapping[str, str]) -> S3Acce
     parameters = dict(settings.parameters)
     endpoints = [("the URL", parameters.get("endpoint"))]
     endpoints += [(variable, environment.get(variable)) for variable in _ENDPOINT_VARIABLES]
+    has_region = "region" in parameters or environment.get("AWS_REGION") or environment.get("AWS_DEFAULT_REGION")
+    name = environment.get("AWS_PROFILE") or "default"
+    # A node whose settings have the keys takes nothing from a profile that nobody has named.
+    profile = _read_profile(name, environment) if settings.keys is None or environment.get("AWS_PROFILE") else {}
+    endpoints.append((f"the profile {name}", profile.get("endpoint_url")))
     endpoint_source, endpoint = next((each for each in endpoints if each[1]), ("", None))
-    keys, keys_source, region = _find_keys(settings, environment)
-    if "region" in parameters or environment.get("AWS_REGION") or environment.get("AWS_DEFAULT_REGION"):
-        region = None
+    keys, keys_source = _find_keys(settings, environment, name, profile)
+    region = None if has_region else profile.get("region")
     return S3Access(
         endpoint=endpoint, endpoint_source=endpoint_source, region=region, keys=keys, keys_source=keys_source
     )
 
 
-def _find_keys(settings: StoreSettings, environment: Mapping[str, str]) -> tuple[S3Keys | None, str, str | None]:
-    """Return the keys, their source, and the region that belongs to them."""
+def _find_keys(
+    settings: StoreSettings, environment: Mapping[str, str], name: str, profile: Mapping[str, str]
+) -> tuple[S3Keys | None, str]:
+    """Return the keys and their source. `name` is that of the profile."""
     key_id, secret = environment.get("AWS_ACCESS_KEY_ID"), environment.get("AWS_SECRET_ACCESS_KEY")
     token = environment.get("AWS_SESSION_TOKEN") or environment.get("AWS_TOKEN")
     if settings.keys is not None:
         # A session token is valid only with the keys that were issued with it.
-        return S3Keys(*settings.keys, token if key_id == settings.keys[0] else None), "the node's settings", None
+        return S3Keys(*settings.keys, token if key_id == settings.keys[0] else None), "the node's settings"
     if key_id and secret:
-        return S3Keys(key_id, secret, token), "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", None
+        return S3Keys(key_id, secret, token), "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
     if key_id or secret:
         raise StoreError("set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or neither")
     if environment.get("AWS_WEB_IDENTITY_TOKEN_FILE"):
-        return None, "the role of AWS_WEB_IDENTITY_TOKEN_FILE", None
-    name = environment.get("AWS_PROFILE") or "default"
-    profile = _read_profile(name, environment)
+        return None, "the role of AWS_WEB_IDENTITY_TOKEN_FILE"
     key_id, secret = profile.get("aws_access_key_id"), profile.get("aws_secret_access_key")
     if key_id and secret:
-        return S3Keys(key_id, secret, profile.get("aws_session_token")), f"the profile {name}", profile.get("region")
-    return None, f"the machine's role, because neither AWS_ACCESS_KEY_ID nor the profile {name} has keys", None
+        return S3Keys(key_id, secret, profile.get("aws_session_token")), f"the profile {name}"
+    return None, f"the machine's role, because neither AWS_ACCESS_KEY_ID nor the profile {name} has keys"
 
 
 def _read_profile(name: str, environment: Mapping[str, str]) -> dict[str, str]:
@@ -90,4 +95,8 @@ def _read_profile(name: str, environment: Mapping[str, str]) -> dict[str, str]:
             raise StoreError(f"{path} is malformed: it takes lines such as [default] and key = value") from None
         if parser.has_section(section):
             values.update(parser[section])
+        # A profile may name a section with an endpoint for each service, in indented lines.
+        services = parser.get(f"services {values.get('services')}", "s3", fallback="")
+        if match := re.search(r"^endpoint_url\s*=\s*(\S+)", services, re.MULTILINE):
+            values["endpoint_url"] = match[1]
     return values

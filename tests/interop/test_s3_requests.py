@@ -30,8 +30,8 @@ def other_address(monkeypatch, tmp_path):
         yield address
 
 
-def put(parameters, *, status=b"200 OK", body=b"", tls=None, keys=KEYS):
-    """Return the head of the request."""
+def put(parameters, *, status=b"200 OK", body=b"", tls=None, keys=KEYS, set_endpoint=None):
+    """Return the head of the request. `set_endpoint` takes the endpoint instead of the URL."""
     heads = []
 
     async def respond(reader, writer):
@@ -43,6 +43,9 @@ def put(parameters, *, status=b"200 OK", body=b"", tls=None, keys=KEYS):
         async with await asyncio.start_server(respond, "127.0.0.1", 0, ssl=tls) as listener:
             endpoint = f"{'https://localhost' if tls else 'http://127.0.0.1'}:{listener.sockets[0].getsockname()[1]}"
             url = f"s3://logs/prod?endpoint={endpoint}&region=us-east-1{parameters}"
+            if set_endpoint is not None:
+                set_endpoint(endpoint)
+                url = url.replace(f"endpoint={endpoint}&", "")
             await CloudStore(parse_store_url(url, keys), 30_000).put("a", b"content!")
 
     asyncio.run(run())
@@ -56,6 +59,11 @@ def test_the_url_asks_for_a_checksum_and_for_the_virtual_hosted_style():
     assert f"x-amz-checksum-sha256: {base64.b64encode(hashlib.sha256(b'content!').digest()).decode()}" in head
     with pytest.raises(ValueError, match="checksum_algorithm must be sha256"):
         put("&checksum_algorithm=md5")
+
+
+@pytest.mark.parametrize("variable", ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"])
+def test_an_endpoint_from_the_environment_needs_no_tls(variable, monkeypatch):
+    assert put("", set_endpoint=lambda endpoint: monkeypatch.setenv(variable, endpoint)).startswith("PUT /logs/prod/a ")
 
 
 def test_the_message_of_the_store_is_shown_without_the_keys():

@@ -53,3 +53,12 @@ def test_a_malformed_file_is_named_but_not_quoted(access, tmp_path):
     with pytest.raises(StoreError, match="credentials is malformed") as raised:
         access()
     assert "hidden" not in str(raised.value)
+
+
+@pytest.mark.parametrize("lines", ["endpoint_url = URL", "services = own\n[services own]\ns3 =\n  endpoint_url = URL"])
+@pytest.mark.parametrize("variables", [{}, VARIABLES])
+def test_the_endpoint_and_the_region_of_a_profile_do_not_depend_on_its_keys(access, tmp_path, lines, variables):
+    (tmp_path / ".aws/config").write_text(f"[default]\nregion = home\n{lines.replace('URL', 'http://minio:9000')}\n")
+    assert (access(**variables).endpoint, access(**variables).region) == ("http://minio:9000", "home")
+    assert access(AWS_ENDPOINT_URL="https://all", **variables).endpoint == "https://all"
+    assert access(keys=("x", "y"), **variables).endpoint is None
