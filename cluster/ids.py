@@ -20,6 +20,11 @@ def format_uuid(uuid: Uuid) -> str:
     return base64.urlsafe_b64encode(uuid).rstrip(b"=").decode("ascii")
 
 
+#: A cluster id is usually a UUID, but Kafka accepts any text. These characters are safe in files and object names.
+CLUSTER_ID_PATTERN = r"[A-Za-z0-9_+=-][A-Za-z0-9_+=.-]{0,99}"
+CLUSTER_ID_RULE = "it may have up to 100 letters, digits and characters of -_.+="
+
+
 def parse_uuid(text: str) -> Uuid:
     """Parse the output of `format_uuid`. Raises ValueError if `text` does not encode 16 bytes."""
     try:

@@ -3,6 +3,8 @@
 Differs from Kafka, whose controllers serve some admin requests (KIP-919): in Blumfeld, brokers serve all of them. The
 responses make Java's admin client fail immediately; if the connection were just closed, it would retry until its
 timeout.
+
+In a container, a controller may take ZooKeeper's place, so it also responds to the words that check ZooKeeper's health.
 """
 
 import asyncio
@@ -22,6 +24,8 @@ REFUSAL: Final = (
     "this is a controller's listener, which serves other nodes only: use --bootstrap-server with the address of a "
     "broker, which serves all admin requests"
 )
+_STATUS: Final = b"Zookeeper version: none, this is a Blumfeld controller\nMode: standalone\n"
+ZOOKEEPER_RESPONSES: Final = {b"ruok": b"imok", b"srvr": _STATUS, b"stat": _STATUS}
 #: Per-connection limits on received bytes and lifetime.
 _RECEIVED_BYTES_MAX: Final = 16 * 1024
 _LIFETIME_S: Final = 10.0
@@ -44,6 +48,10 @@ class KafkaClientRefusal(asyncio.Protocol):
         self._timer.cancel()
 
     def data_received(self, data: bytes) -> None:
+        if not self._received and data[:4] in ZOOKEEPER_RESPONSES:
+            self._transport.write(ZOOKEEPER_RESPONSES[data[:4]])
+            self._transport.close()
+            return
         if not self._received:
             host = (self._transport.get_extra_info("peername") or ("an unknown address",))[0]
             self._warn(f"a client at {host} was rejected: {REFUSAL}")

@@ -3,7 +3,8 @@
 
 A broker is serving if it responds and lists itself as a live broker; a controller-only node, if it accepts connections.
 A broker is ready if its replicas are also in sync, which it reports in a readiness file. `--serving` skips that check.
-`blumfeld.cli.container` writes the address and the readiness file's path into FILE.
+`blumfeld.cli.container` writes the address and the readiness file's path into FILE. Both checks fail while it says in
+FILE-waiting that the container waits, such as for the topics of KAFKA_CREATE_TOPICS.
 
 This script runs every few seconds in every container, so it imports very little, and not blumfeld.
 """
@@ -84,6 +85,14 @@ def why_not_ready(readiness_file: str) -> str | None:
     return None if state == READY else state
 
 
+def why_waiting() -> str | None:
+    try:
+        with open(f"{FILE}-waiting") as file:
+            return file.read().strip()
+    except FileNotFoundError:
+        return None
+
+
 def main(arguments: Sequence[str] = ()) -> int:
     """Return the exit code, which is 2 for invalid arguments."""
     if list(arguments) not in ([], ["--serving"]):
@@ -92,7 +101,7 @@ def main(arguments: Sequence[str] = ()) -> int:
     try:
         with open(FILE) as file:
             host, port, node_id, readiness_file = (file.readline().strip() for _ in range(4))
-        reason = why_not_ready(readiness_file) if readiness_file and not arguments else None
+        reason = why_waiting() or (why_not_ready(readiness_file) if readiness_file and not arguments else None)
         if reason is not None:
             print(f"the broker is not ready: {reason}")
         elif is_in_service(host, int(port), node_id):

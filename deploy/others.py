@@ -2,8 +2,10 @@
 
     python -m deploy.others COMPOSE...    such as: python -m deploy.others docker-compose
 
-There is one file each in the style of Apache's, Confluent's and Bitnami's examples. COMPOSE is the command that runs
-them. The exit code is 0 if clients inside and outside the containers can read the written records, the health checks
+There is one file each in the style of Apache's, Confluent's and Bitnami's examples, and one with ZooKeeper. COMPOSE is
+the command that runs them.
+
+The exit code is 0 if clients inside and outside the containers can read the written records, the health checks
 pass, and the nodes stop on request.
 """
 
@@ -45,6 +47,8 @@ class Example:
     topics: Mapping[str, int] = field(default_factory=dict)
     #: The SASL config for clients on the host.
     login: Mapping[str, str] = field(default_factory=dict)
+    #: The services that are not brokers. Those with a command are set-up containers, which must exit with 0.
+    others: Mapping[str, Any] = field(default_factory=dict)
 
     @property
     def client(self) -> dict[str, Any]:
@@ -155,11 +159,45 @@ def bitnami(port: int) -> Example:
     return Example("bitnami", services, f"localhost:{port}", "kafka-1:9092", volumes, {"orders": 6}, login)
 
 
+def zookeeper(port: int) -> Example:
+    """A ZooKeeper without variables, two brokers without ids, and Kafka's tools in health checks and for the set-up."""
+
+    def broker(number: int, check: str) -> dict[str, Any]:
+        environment = {
+            "KAFKA_ZOOKEEPER_CONNECT": "zookeeper:2181",
+            "KAFKA_ADVERTISED_LISTENERS": f"IN://kafka-{number}:9093,OUT://localhost:{port + number}",
+            "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "IN:PLAINTEXT,OUT:PLAINTEXT",
+            "KAFKA_INTER_BROKER_LISTENER_NAME": "IN",
+            "KAFKA_NUM_PARTITIONS": 5,
+            "KAFKA_CREATE_TOPICS": "orders:2:2",
+        }
+        return {
+            "ports": [f"127.0.0.1:{port + number}:{port + number}"],
+            "environment": environment,
+            "healthcheck": {"test": f"{check} && blumfeld-health", "interval": "1s", "retries": 90},
+        }
+
+    services = {
+        "kafka-0": broker(0, "/opt/kafka/bin/kafka-topics.sh --zookeeper zookeeper:2181 --list"),
+        "kafka-1": broker(1, "netstat -ltn | grep 9093 && echo ruok | nc zookeeper 2181 | grep imok"),
+    }
+    script = (
+        "cub zk-ready zookeeper:2181 90 && cub kafka-ready -b kafka-0:9093 2 90 && "
+        "until kafka-topics --bootstrap-server kafka-0:9093 --describe --topic orders; do sleep 1; done && "
+        "kafka-topics --bootstrap-server kafka-1:9093 --create --topic payments"
+    )
+    others = {"zookeeper": {}, "set-up": {"command": ["bash", "-c", script]}}
+    topics = {"orders": 2, "payments": 5}
+    return Example("zookeeper", services, f"localhost:{port}", "kafka-1:9093", topics=topics, others=others)
+
+
 class Project:
     """The containers of one example."""
 
     def __init__(self, example: Example, compose: Sequence[str], directory: Path) -> None:
-        services = {name: {"image": IMAGE, **service} for name, service in example.services.items()}
+        services = {
+            name: {"image": IMAGE, **service} for name, service in {**example.services, **example.others}.items()
+        }
         file = directory / "docker-compose.yml"
         # JSON is valid YAML.
         file.write_text(json.dumps({"version": "2.4", "services": services, "volumes": example.volumes}))
@@ -197,6 +235,8 @@ def check(example: Example, compose: Sequence[str]) -> str:
                 wait_for(
                     lambda topic=topic, n=partitions: _partitions(admin, topic) == n or None, topic, WAIT_TIMEOUT_S
                 )
+            for name in (name for name, service in example.others.items() if "command" in service):
+                assert _run("docker", "wait", project.container(name)).strip() == "0", name
             _write_and_read(example.client)
             reported = project.compose("exec", "-T", next(iter(example.services)),
                                    "blumfeld", "topic", "list", "-b", example.inside)  # fmt: skip
@@ -246,8 +286,8 @@ def _write_and_read(client: dict[str, Any]) -> None:
 
 
 def main(compose: Sequence[str]) -> None:
-    port = free_ports(7)
-    for example in (apache(port), confluent(port + 3), bitnami(port + 4)):
+    port = free_ports(9)
+    for example in (apache(port), confluent(port + 3), bitnami(port + 4), zookeeper(port + 7)):
         print(f"{example.name}-style compose file: {check(example, compose)}", flush=True)
 
 

@@ -466,10 +466,14 @@ def check_owner(disk: Disk, *, cluster_id: str | None, node_id: int) -> MetaProp
         ) from error
     if meta.node_id != node_id or cluster_id not in (None, meta.cluster_id):
         own = f"node {node_id}" + ("" if cluster_id is None else f" in cluster {cluster_id}")
+        cure = "give this node a directory of its own"
+        if meta.node_id == node_id:
+            cure += (
+                ". If the controllers have lost their data, as in a container without a volume, give them a volume; "
+                "then empty this directory, or keep its records with `blumfeld salvage --help`"
+            )
         raise WrongDirectory(
-            f"the directory belongs to node {meta.node_id} in cluster {meta.cluster_id}, but this is {own}: give "
-            "this node a "
-            "directory of its own"
+            f"the directory belongs to node {meta.node_id} in cluster {meta.cluster_id}, but this is {own}: {cure}"
         )
     return meta
 

@@ -1,7 +1,7 @@
 """The container's entry point: `python -P -m blumfeld.cli.container [COMMAND...]`
 
 Without arguments it runs a node configured by `read_container`, or a schema registry if the variables of Confluent's
-image name its cluster. With arguments it acts as the `blumfeld` command, unless they name a shell or a program's path.
+image name its cluster. With arguments it acts as the `blumfeld` command, unless they name another program.
 """
 
 import os
@@ -16,13 +16,12 @@ HEALTH_FILE = "/dev/shm/blumfeld-node"
 _REGISTRY_VARIABLE = "SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS"
 #: The commands whose normal end is a signal.
 _SERVERS = ("serve", "console", "registry", "rest-proxy")
-_SHELLS = ("sh", "bash")
 _READINESS_KEY = "blumfeld.readiness.file"
 
 
 def main(arguments: Sequence[str]) -> int:
     """Run a node or a command and return the exit code."""
-    if arguments and (arguments[0] in _SHELLS or os.path.isabs(arguments[0])):
+    if arguments and _is_program(arguments[0]):
         return run_program(arguments)
     is_server = not arguments or arguments[0] in _SERVERS
     # Do this first: PID 1 ignores these signals until it installs a handler.
@@ -37,6 +36,16 @@ def main(arguments: Sequence[str]) -> int:
         signal.signal(signal.SIGINT, signal.default_int_handler)
     command(list(arguments), prog_name="blumfeld")
     return 0
+
+
+def _is_program(name: str) -> bool:
+    import shutil
+
+    if "/" in name or shutil.which(name) is None:
+        return "/" in name
+    from cli.main import COMMANDS
+
+    return name not in COMMANDS
 
 
 def run_program(arguments: Sequence[str]) -> int:
@@ -77,15 +86,28 @@ def run_node() -> int:
     import subprocess
     from dataclasses import replace
 
-    from cli.container.settings import local_address, plaintext_listener, read_container
+    from cli.container.settings import (
+        TOPICS_CREATED_FILE,
+        check_writable,
+        local_address,
+        plaintext_listener,
+        read_container,
+        unused_settings,
+    )
+    from cli.container.waiting import report_waiting
+    from cli.container.zookeeper import wait_for_controller
     from cluster.config.node import node_config
     from cluster.config.properties import BrokerProperties
     from cluster.config.values import ConfigError
+    from node.runtime.broker_directories import has_several_disks
+    from node.runtime.logs import set_up_logging
     from node.runtime.serving import serve_settings
 
     try:
         settings = read_container(os.environ)
         config = node_config(BrokerProperties.of(settings.node.values))
+        if not has_several_disks(config):
+            check_writable(config.log_dir)
         plaintext_endpoint = plaintext_listener(config)
         if settings.topics and config.is_broker and plaintext_endpoint is None:
             raise ConfigError(
@@ -102,10 +124,17 @@ def run_node() -> int:
             file.write(
                 f"{endpoint.host}\n{endpoint.port}\n{checked_id}\n{readiness_file if config.is_broker else ''}\n"
             )
-        if settings.topics:
+        if settings.controller is not None:
+            set_up_logging(f"node-{config.node_id}", config)
+            wait_for_controller(settings.controller, settings.single_node_cure, report_waiting)
+        has_set_up = bool(settings.topics or settings.cluster_defaults) and plaintext_endpoint is not None
+        is_first = has_set_up and not os.path.exists(os.path.join(config.log_dir, TOPICS_CREATED_FILE))
+        report_waiting("the topics of KAFKA_CREATE_TOPICS and their defaults are not set up yet" if is_first else None)
+        if has_set_up:
             # This child exits on its own. The node's supervisor reaps it along with its other children.
             subprocess.Popen([sys.executable, "-P", "-m", f"{__package__}.topics"])
-        return serve_settings(replace(settings.node, values={**settings.node.values, _READINESS_KEY: readiness_file}))
+        node = replace(settings.node, values={**settings.node.values, _READINESS_KEY: readiness_file})
+        return serve_settings(replace(node, warnings=(*node.warnings, *unused_settings(settings, config))))
     except (ConfigError, OSError) as error:
         print(f"Error: this node cannot start: {error}", file=sys.stderr)
         return 1

@@ -5,17 +5,24 @@ This module only reads the environment. `cluster.config.container` derives the s
 
 import os
 import socket
-from collections.abc import Mapping
-from dataclasses import replace
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from dataclasses import field, replace
 from pathlib import Path
 from typing import Final
 
+from broker.log.checkpoints import parse_meta_properties
+from broker.log.names import META_PROPERTIES
+from cli.container.zookeeper import is_named_zookeeper
+from cluster.config import zookeeper
 from cluster.config.container import (
+    ADDRESS_VARIABLES,
     CREATE_TOPICS,
     DEFAULT_CONFIG_FILE,
     DEFAULT_SETTINGS,
     MOUNTED_FILES,
     VOLUMES,
+    ZOOKEEPER_BROKER_VOLUME,
     TopicToCreate,
     config_file,
     container_settings,
@@ -24,10 +31,15 @@ from cluster.config.container import (
 from cluster.config.image_security import files_to_read, is_security_variable
 from cluster.config.node import NodeConfig
 from cluster.config.properties import parse_properties
+from cluster.config.values import ConfigError
 from cluster.ids import Endpoint
 from cluster.structures.value_class import value_class
 from node.runtime.settings import Settings, read_settings
 
+#: This file in the log directory says that the topics of the list were once created.
+TOPICS_CREATED_FILE: Final = "topics.created"
+_USERS_KEY: Final = "blumfeld.first.users"
+_INIT_SCRIPTS: Final = "/docker-entrypoint-initdb.d"
 _WILDCARD_HOSTS: Final = ("", "0.0.0.0", "::")
 
 
@@ -37,6 +49,12 @@ class ContainerSettings:
 
     node: Settings
     topics: tuple[TopicToCreate, ...]
+    #: The address in `zookeeper.connect`, if the controller is there.
+    controller: Endpoint | None = None
+    #: The keys that such a broker passes to its controller.
+    cluster_defaults: Mapping[str, str] = field(default_factory=dict)
+    #: The changes with which such a broker runs without that controller, at the same addresses.
+    single_node_cure: str = ""
 
 
 def read_container(environment: Mapping[str, str], root: Path = Path("/")) -> ContainerSettings:
@@ -51,14 +69,21 @@ def read_container(environment: Mapping[str, str], root: Path = Path("/")) -> Co
         and parse_properties(file.read_bytes(), name) == DEFAULT_SETTINGS
     ):
         file = None
-    settings = read_settings(
-        file, (), {name: environment[name] for name in environment if not is_security_variable(name)}
-    )
+    own = {name for name in environment if is_security_variable(name) or ADDRESS_VARIABLES.fullmatch(name)}
+    settings = read_settings(file, (), {name: environment[name] for name in environment if name not in own})
+    mounts = (*VOLUMES, *zookeeper.VOLUMES, ZOOKEEPER_BROKER_VOLUME)
+    volumes = [name for name in mounts if os.path.ismount(_under_root(root, name))]
+    if _takes_zookeepers_place(environment, settings):
+        values = {"log.dir": DEFAULT_SETTINGS["log.dir"], **zookeeper.controller_settings(environment, volumes)}
+        origin = f"for a controller in ZooKeeper's place: {', '.join(map('='.join, values.items()))}"
+        return ContainerSettings(
+            replace(settings, values={**settings.values, **values}, origins=(*settings.origins, origin)), ()
+        )
     added = container_settings(
         environment,
         settings.values,
         hostname=socket.gethostname(),
-        volumes=[name for name in VOLUMES if os.path.ismount(_under_root(root, name))],
+        volumes=volumes,
         files={
             name: _under_root(root, name).read_bytes()
             for name in files_to_read(environment)
@@ -74,7 +99,74 @@ def read_container(environment: Mapping[str, str], root: Path = Path("/")) -> Co
         origins=(*settings.origins, *origins),
         warnings=(*settings.warnings, *added.notes),
     )
-    return ContainerSettings(node, topics)
+    directory = _under_root(root, node.values.get("log.dirs", "").partition(",")[0] or node.values.get("log.dir", ""))
+    _check_not_kafkas(directory)
+    if (controller := zookeeper.controller_address(settings.values)) is None:
+        return ContainerSettings(node, topics)
+    variable = next((name for name in environment if name.endswith("_ZOOKEEPER_CONNECT")), zookeeper.CONNECT)
+    cure = f"remove {variable}" + "".join(
+        f" and set {_variable(key)}={added.values[key].replace(f'//{socket.gethostname()}:', '//:')}"
+        for key in ("listeners", "advertised.listeners")
+        if key in added.values and key not in settings.values
+    )
+    defaults = {key: node.values[key] for key in zookeeper.CLUSTER_DEFAULTS if node.values.get(key)}
+    return ContainerSettings(_without_zookeeper(node, directory), topics, controller, defaults, cure)
+
+
+def _takes_zookeepers_place(environment: Mapping[str, str], settings: Settings) -> bool:
+    if zookeeper.is_node_config(settings.values):
+        return False
+    return zookeeper.has_zookeeper_variables(environment) or (not settings.values and is_named_zookeeper())
+
+
+def _without_zookeeper(node: Settings, directory: Path) -> Settings:
+    """Remove `zookeeper.connect`. A broker that leaves its id to ZooKeeper gets that of its directory, or a new one."""
+    values = {key: value for key, value in node.values.items() if key != zookeeper.CONNECT}
+    if not values.get("node.id") and values.get("broker.id", "") in ("", "-1"):
+        node_id = zookeeper.generated_broker_id(values.get("advertised.listeners") or values["listeners"])
+        with suppress(OSError, ValueError):
+            node_id = parse_meta_properties((directory / META_PROPERTIES).read_bytes()).node_id
+        values["broker.id"] = str(node_id)
+    return replace(node, values=values)
+
+
+def _check_not_kafkas(directory: Path) -> None:
+    """Raise ConfigError, before anything is written there, if the directory has the data of Apache Kafka."""
+    with suppress(OSError):
+        meta = (directory / META_PROPERTIES).read_bytes()
+        # Brokers with ZooKeeper write version 0.
+        if b"blumfeld" not in meta and (b"version=0" in meta.split() or (directory / "__cluster_metadata-0").is_dir()):
+            raise ConfigError(
+                f"{directory} has the data of Apache Kafka, which is left unchanged: give this node an empty volume. "
+                "`blumfeld mirror` copies the records of a running Kafka"
+            )
+
+
+def check_writable(directory: str) -> None:
+    """Raises ConfigError. Docker creates a missing directory of the host for root, as which some other images run."""
+    path = next(each for each in (Path(directory), *Path(directory).parents) if os.path.exists(each))
+    if not os.access(path, os.W_OK) and not os.statvfs(path).f_flag & os.ST_RDONLY:
+        raise ConfigError(
+            f"user {os.getuid()} may not write to {path}: make that user the owner of the mounted directory "
+            f"(chown {os.getuid()} DIRECTORY), or add `user: root` to this service"
+        )
+
+
+def unused_settings(settings: ContainerSettings, config: NodeConfig, root: Path = Path("/")) -> Iterator[str]:
+    """Yield a warning for each thing that Kafka's images would apply, and that this container does not."""
+    if settings.topics and not config.is_broker:
+        yield f"{CREATE_TOPICS} is ignored, because this node has no broker"
+    if settings.cluster_defaults and plaintext_listener(config) is None:
+        variables = ", ".join(map(_variable, settings.cluster_defaults))
+        yield f"the controller decides on {variables}: set the same in ZooKeeper's service"
+    if settings.controller is not None and settings.node.values.get(_USERS_KEY):
+        yield f"the controller creates the users for SCRAM: set {_variable(_USERS_KEY)} in ZooKeeper's service"
+    if any(_under_root(root, _INIT_SCRIPTS).glob("*")):
+        yield f"the scripts in {_INIT_SCRIPTS} are not run: use {CREATE_TOPICS}, or a container that runs them"
+
+
+def _variable(key: str) -> str:
+    return f"KAFKA_{key.upper().replace('.', '_')}"
 
 
 def _under_root(root: Path, name: str) -> Path:

@@ -1,19 +1,24 @@
 """Creates the topics in KAFKA_CREATE_TOPICS once enough brokers are up.
 
 It runs next to a container's node as `python -P -m blumfeld.cli.container.topics` and exits when done. Existing topics
-are left unchanged, so all containers of a cluster can be given the same list.
+are left unchanged, so all containers of a cluster can be given the same list. Before that, a broker that was configured
+for ZooKeeper passes its defaults for topics to the controller.
 """
 
 import asyncio
 import logging
 import os
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from typing import Final
 
-from cli.container.settings import plaintext_listener, read_container
-from client.admin.admin import Admin, NewTopic
+from cli.container.settings import TOPICS_CREATED_FILE, plaintext_listener, read_container
+from cli.container.waiting import report_waiting
+from client.admin.admin import Admin, ConfigChange, ConfigResource, NewTopic, ResourceType
+from client.network import problem_log
 from cluster import PACKAGE_PREFIX
-from cluster.config.container import TopicToCreate
+from cluster.config.container import CREATE_TOPICS, TopicToCreate
 from cluster.config.node import node_config
 from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode, KafkaError
@@ -23,50 +28,109 @@ from node.runtime.logs import set_up_logging
 log = logging.getLogger(f"{PACKAGE_PREFIX}node.container.topics")
 
 _RETRY_BACKOFF_S = 0.5
+_TIMEOUT_MS: Final = 10_000
 #: The attempt after which a warning with the reason for waiting is logged.
 _WARN_AFTER_ATTEMPTS = 20
 #: Errors that go away once more brokers have started. Other non-retriable errors are final.
 _TEMPORARY_ERRORS = (ErrorCode.INVALID_REPLICATION_FACTOR, ErrorCode.BROKER_NOT_AVAILABLE, ErrorCode.NOT_CONTROLLER)
+_MORE_BROKERS_CURE: Final = (
+    "lower the number of replicas, or start more brokers; a broker that depends on this container's health never starts"
+)
 
 
-async def create_topics(bootstrap: str, topics: Sequence[TopicToCreate]) -> int:
-    """Create the topics, retrying temporary errors. Return the number that failed permanently."""
-    pending = {topic.name: topic for topic in topics}
-    failed = attempts = 0
-    while pending:
-        attempts += 1
-        reason = ""
-        for name, error in (await _attempt(bootstrap, list(pending.values()))).items():
-            if error is None:
-                log.info("created topic %s", name)
-            elif error.code == ErrorCode.TOPIC_ALREADY_EXISTS:
-                log.info("topic %s already exists and is left unchanged", name)
-            elif error.code in _TEMPORARY_ERRORS or error.code.retriable:
-                reason = str(error)
-                continue
-            else:
-                log.error("cannot create topic %s: %s", name, error)
-                failed += 1
-            del pending[name]
-        if pending:
-            if attempts == _WARN_AFTER_ATTEMPTS:
-                log.warning("%s: not created yet, retrying: %s", ", ".join(pending), reason)
-            await asyncio.sleep(_RETRY_BACKOFF_S)
-    return failed
+async def create_topics(
+    bootstrap: str,
+    topics: Sequence[TopicToCreate],
+    report: Callable[[str], None] = lambda _: None,
+    defaults: Mapping[str, str] | None = None,
+) -> int:
+    """Set the cluster's `defaults` and create the topics, retrying temporary errors. `report` gets each obstacle.
+
+    Return the number of topics that failed permanently.
+    """
+    pending: list[TopicToCreate | Mapping[str, str]] = [*([defaults] if defaults else []), *topics]
+    failures: list[str] = []
+    attempts = 0
+    async with Admin(bootstrap_servers=bootstrap, default_api_timeout_ms=_TIMEOUT_MS) as admin:
+        while pending:
+            attempts += 1
+            reasons = []
+            for step in tuple(pending):
+                try:
+                    await (_create(admin, step) if isinstance(step, TopicToCreate) else _set_defaults(admin, step))
+                except KafkaError as error:
+                    text = _describe(step, error)
+                    if error.code in _TEMPORARY_ERRORS or error.code.retriable:
+                        reasons.append(text)
+                        if error.code is ErrorCode.INVALID_REPLICATION_FACTOR:
+                            continue
+                        break
+                    log.error("%s", text)
+                    failures.append(text)
+                pending.remove(step)
+            if reasons or failures:
+                report("; ".join((*failures, *reasons[:1])))
+            if pending:
+                if attempts == _WARN_AFTER_ATTEMPTS:
+                    log.warning("retrying: %s", reasons[0])
+                await asyncio.sleep(_RETRY_BACKOFF_S)
+    return len(failures)
 
 
-async def _attempt(bootstrap: str, topics: Sequence[TopicToCreate]) -> dict[str, KafkaError | None]:
-    """Try once. Return None for each created topic and the error for each other."""
-    new_topics = [
-        NewTopic(name=topic.name, partitions=topic.partitions, replication_factor=topic.replicas, configs=topic.configs)
-        for topic in topics
-    ]
+def _describe(step: TopicToCreate | Mapping[str, str], error: KafkaError) -> str:
+    if not isinstance(step, TopicToCreate):
+        return f"the cluster's defaults for {', '.join(step)} are not set: {error}"
+    reason = str(error)
+    if error.code is ErrorCode.INVALID_REPLICATION_FACTOR:
+        reason = f"{error.message} -> {_MORE_BROKERS_CURE}"
+    return f"topic {step.name} of {CREATE_TOPICS} is not created: {reason}"
+
+
+async def _set_defaults(admin: Admin, defaults: Mapping[str, str]) -> None:
+    changes = [ConfigChange(key, value) for key, value in defaults.items()]
     try:
-        async with Admin(bootstrap_servers=bootstrap) as admin:
-            results = await admin.create_topics(new_topics, timeout_ms=10_000)
+        await admin.alter_configs(ConfigResource(ResourceType.BROKER, ""), changes)
     except KafkaError as error:
-        return {topic.name: error for topic in topics}
-    return {name: result if isinstance(result, KafkaError) else None for name, result in results.items()}
+        if error.code is not ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
+            raise
+        log.warning(
+            "the ACLs keep this broker from setting %s: set the same in ZooKeeper's service", ", ".join(defaults)
+        )
+
+
+async def _create(admin: Admin, topic: TopicToCreate) -> None:
+    """Raises KafkaError."""
+    new = NewTopic(
+        name=topic.name, partitions=topic.partitions, replication_factor=topic.replicas, configs=topic.configs
+    )
+    try:
+        await admin.create_topic(new)
+    except KafkaError as error:
+        if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
+            raise
+        if differences := await _differences(admin, topic):
+            log.warning("topic %s already exists and is left unchanged, although it has %s", topic.name, differences)
+        else:
+            log.info("topic %s already exists and is left unchanged", topic.name)
+    else:
+        log.info("created topic %s", topic.name)
+
+
+async def _differences(admin: Admin, topic: TopicToCreate) -> str:
+    """Compare an existing topic, which an early client may have created, with the list. Raises KafkaError."""
+    existing = (await admin.describe_topics([topic.name]))[topic.name]
+    if isinstance(existing, KafkaError):
+        raise existing
+    resource = ConfigResource(ResourceType.TOPIC, topic.name)
+    entries = (await admin.describe_configs([resource], names=topic.configs))[resource] if topic.configs else ()
+    pairs: list[tuple[str, object, object]] = [
+        ("partitions", len(existing.partitions), topic.partitions),
+        ("replicas", len(existing.partitions[0].replicas), topic.replicas),
+    ]
+    if not isinstance(entries, KafkaError):
+        pairs += [(each.name, each.value, topic.configs.get(each.name, -1)) for each in entries]
+    found = [f"{key}={actual} instead of {listed}" for key, actual, listed in pairs if listed not in (-1, actual)]
+    return ", ".join(found)
 
 
 def main() -> int:
@@ -74,11 +138,19 @@ def main() -> int:
     settings = read_container(os.environ)
     config = node_config(BrokerProperties.of(settings.node.values))
     set_up_logging(f"topics-{config.node_id}", config)
+    # The broker refuses connections until it has started.
+    problem_log.log.setLevel(logging.ERROR)
     endpoint = plaintext_listener(config)
     if endpoint is None:
         log.warning("KAFKA_CREATE_TOPICS is ignored: this node has no PLAINTEXT broker listener")
         return 0
-    return 1 if asyncio.run(create_topics(str(endpoint), settings.topics)) else 0
+    done = Path(config.log_dir, TOPICS_CREATED_FILE)
+    report = (lambda _: None) if done.exists() else report_waiting
+    if asyncio.run(create_topics(str(endpoint), settings.topics, report, settings.cluster_defaults)):
+        return 1
+    report_waiting(None)
+    done.touch()
+    return 0
 
 
 if __name__ == "__main__":

@@ -20,7 +20,7 @@ import hashlib
 import re
 from typing import Final
 
-from cluster.ids import TopicIdPartition, Uuid
+from cluster.ids import CLUSTER_ID_PATTERN, TopicIdPartition, Uuid
 from cluster.metadata.image import MetadataImage
 
 TOPICS: Final = "topics/"
@@ -44,7 +44,7 @@ COMMITTED_SUFFIX: Final = ".committed"
 
 _NUMBER: Final = re.compile(r"[0-9]{20}")
 _MARK: Final = re.compile(r"[0-9a-f]{12}")
-_CLUSTER: Final = re.compile(r"[A-Za-z0-9_-]{22}\.[0-9a-f]{12}/")
+_CLUSTER: Final = re.compile(CLUSTER_ID_PATTERN + r"\.[0-9a-f]{12}/")
 
 
 def cluster_directory(image: MetadataImage) -> str:

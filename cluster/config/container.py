@@ -8,8 +8,10 @@ no effect, and parses KAFKA_CREATE_TOPICS.
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import field
+from itertools import count
 from typing import Final
 
+from cluster.config import zookeeper
 from cluster.config.addresses import LOOPBACK_HOSTS, is_loopback
 from cluster.config.environment import read_environment
 from cluster.config.image_security import image_security, without_jaas_option
@@ -45,7 +47,12 @@ VOLUMES: Final = {
     "/bitnami/kafka": "/bitnami/kafka/data",
     "/bitnami": "/bitnami/kafka/data",
 }
+#: The volume of wurstmeister's image, which always needs ZooKeeper. Other containers may have something else there.
+ZOOKEEPER_BROKER_VOLUME: Final = "/kafka"
+#: Variables for keys that Kafka had before `listeners`. Only a container reads them.
+ADDRESS_VARIABLES: Final = re.compile(r"KAFKA_(?:CFG_)?(ADVERTISED_HOST_NAME|ADVERTISED_PORT|PORT)")
 
+_CONTROLLER_PORT: Final = 9093
 _JAVA: Final = re.compile(r"(?:KAFKA_(?:.*_)?OPTS|KAFKA_JMX_.*|KAFKA_(?:TOOLS_)?LOG4J_.*|JMX_PORT|JAVA_.*OPT.*)")
 _WILDCARD_HOSTS: Final = ("0.0.0.0", "[::]")
 _POLICIES: Final = ("compact", "delete")
@@ -97,19 +104,32 @@ def container_settings(
     settings = {
         key: value.strip() for key, value in {**file_values, **from_environment.values}.items() if value.strip()
     }
-    values: dict[str, str] = {}
+    if any("_{HOSTNAME_COMMAND}" in value or "_{PORT_COMMAND}" in value for value in settings.values()):
+        raise ConfigError("HOSTNAME_COMMAND and PORT_COMMAND are not run: write the address into the listeners")
+    controller = zookeeper.controller_address(settings)
+    values = _from_address_variables(environment, settings, hostname if controller else None)
+    if controller is not None:
+        values |= {"process.roles": "broker", VOTERS: f"{zookeeper.CONTROLLER_ID}@{controller}"}
+    if settings.get("authorizer.class.name") in zookeeper.AUTHORIZERS:
+        values["authorizer.class.name"] = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
     if not settings.keys() & {"log.dir", "log.dirs"}:
-        values["log.dir"] = next((VOLUMES[at] for at in VOLUMES if at in volumes), DEFAULT_SETTINGS["log.dir"])
+        known = {**VOLUMES, ZOOKEEPER_BROKER_VOLUME: "/kafka/blumfeld"} if controller else VOLUMES
+        values["log.dir"] = next((known[at] for at in known if at in volumes), DEFAULT_SETTINGS["log.dir"])
+    settings |= values
     # A config that sets process.roles was written for Kafka. Any other is for a node that serves only local clients.
     is_kafka_config = "process.roles" in settings
+    is_alone = not settings.keys() & {"process.roles", VOTERS, BOOTSTRAP_SERVERS}
+    if is_alone and settings.get("broker.id") == "-1" and "node.id" not in settings:
+        values["node.id"] = "1"
     listeners = settings.get("listeners")
     if listeners is None:
-        derived = is_kafka_config and not from_environment.variables.get("advertised.listeners", "").startswith(
-            "KAFKA_CFG_"
-        )
-        listeners = values["listeners"] = _listeners(
-            settings, settings.get("advertised.listeners") if derived else None
-        )
+        advertised = settings.get("advertised.listeners", "")
+        is_bitnami = from_environment.variables.get("advertised.listeners", "").startswith("KAFKA_CFG_")
+        has_other_names = any(name.upper() != "PLAINTEXT" for name, _, _ in _split_listeners(advertised))
+        is_derived = has_other_names or (is_kafka_config and not is_bitnami)
+        listeners = values["listeners"] = _listeners(settings, advertised if is_derived else None)
+    elif is_alone and (added := _local_controller(settings, listeners)):
+        listeners = values["listeners"] = f"{listeners},{added}"
     advertised = _advertised(settings, listeners, _own_host(settings) or hostname, is_kafka_config)
     advertised = _with_controller(settings, listeners, advertised, hostname)
     if advertised != settings.get("advertised.listeners", ""):
@@ -120,6 +140,38 @@ def container_settings(
     return ContainerSettings(values, security.values, (*ignored, *security.notes))
 
 
+def _from_address_variables(
+    environment: Mapping[str, str], settings: Mapping[str, str], default_host: str | None
+) -> dict[str, str]:
+    """Return the listeners that `ADDRESS_VARIABLES` describe. As in Kafka 2, the keys for listeners take precedence."""
+    matches = ((ADDRESS_VARIABLES.fullmatch(name), value.strip()) for name, value in environment.items())
+    # Kubernetes sets KAFKA_PORT to a URL.
+    given = {match[1]: value for match, value in matches if match and value and "://" not in value}
+    host = given.get("ADVERTISED_HOST_NAME") or (None if "listeners" in settings else default_host)
+    names = [name.upper() for name, _, _ in _split_listeners(settings.get("listeners", "PLAINTEXT://:9092"))]
+    if host is None or "advertised.listeners" in settings or "PLAINTEXT" not in names:
+        return {}
+    port = given.get("PORT", "9092")
+    host = f"[{host}]" if ":" in host else host
+    advertised = {"advertised.listeners": f"PLAINTEXT://{host}:{given.get('ADVERTISED_PORT', port)}"}
+    if "listeners" in settings or ("process.roles" in settings and default_host is None):
+        return advertised
+    return advertised | {"listeners": f"PLAINTEXT://0.0.0.0:{port}"}
+
+
+def _local_controller(settings: Mapping[str, str], listeners: str) -> str | None:
+    """Return a listener for the controller of a node that is a cluster of its own, or None if `listeners` has one."""
+    names = _split_commas(settings.get("controller.listener.names", "CONTROLLER").upper())
+    if not names or any(name.upper() in names for name, _, _ in _split_listeners(listeners)):
+        return None
+    return f"{names[0]}://127.0.0.1:{_free_port(listeners)}"
+
+
+def _free_port(listeners: str) -> int:
+    taken = {port for _, _, port in _split_listeners(listeners)}
+    return next(port for port in count(_CONTROLLER_PORT) if str(port) not in taken)
+
+
 def _listeners(settings: Mapping[str, str], advertised: str | None) -> str:
     """Return the default for `listeners`: one for each advertised listener, plus one for the controller."""
     roles = _split_commas(settings.get("process.roles", "broker,controller"))
@@ -127,9 +179,10 @@ def _listeners(settings: Mapping[str, str], advertised: str | None) -> str:
     found = []
     if "broker" in roles:
         for name, _, port in _split_listeners(advertised or "PLAINTEXT://:9092"):
-            found.append(f"{name}://0.0.0.0:{port}")
+            if name not in names:
+                found.append(f"{name}://0.0.0.0:{port}")
     if "controller" in roles:
-        port = _own_voter(settings).rpartition(":")[2] or "9093"
+        port = _own_voter(settings).rpartition(":")[2] or str(_free_port(",".join(found)))
         host = "0.0.0.0" if _has_other_controllers(settings) else "127.0.0.1"
         found.append(f"{next(iter(names), 'CONTROLLER')}://{host}:{port}")
     return ",".join(found)

@@ -14,7 +14,7 @@ from cluster.config.keys import BROKER_KEYS
 from cluster.config.properties import parse_value
 from cluster.config.unsupported_keys import is_unsupported
 from cluster.config.values import ConfigError, did_you_mean
-from cluster.ids import parse_uuid
+from cluster.ids import CLUSTER_ID_PATTERN, CLUSTER_ID_RULE, parse_uuid
 from cluster.structures.value_class import value_class
 
 _PREFIXES: Final = ("KAFKA_CFG_", "KAFKA_")
@@ -72,18 +72,13 @@ def read_environment(environment: Mapping[str, str]) -> EnvironmentSettings:
         text = environment.get(variable, "").strip()
         if not text or "blumfeld.cluster.id" in values:
             continue
-        if not _is_uuid(text):
-            if variable == "CLUSTER_ID" and not values:
-                # Other software also uses CLUSTER_ID. Ignore it if no other variable configures Kafka.
-                continue
-            raise ConfigError(
-                f"{variable}={text!r} is not a valid cluster id: it must have 22 characters, as in {_EXAMPLE}"
-            )
+        if variable == "CLUSTER_ID" and not values and not _is_uuid(text):
+            # Other software also uses CLUSTER_ID. Ignore it if no other variable configures Kafka.
+            continue
+        if not re.fullmatch(CLUSTER_ID_PATTERN, text):
+            raise ConfigError(f"{variable}={text!r} is not a valid cluster id: {CLUSTER_ID_RULE}")
         values["blumfeld.cluster.id"], variables["blumfeld.cluster.id"] = text, variable
     return EnvironmentSettings(values, variables, tuple(warnings))
-
-
-_EXAMPLE: Final = "5L6g3nShT-eMCtK--X86sw"
 
 
 def _is_unrelated(variable: str, value: str) -> bool:

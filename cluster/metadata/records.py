@@ -65,7 +65,7 @@ class Listener:
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class ClusterRecord:
-    """The first record of a cluster. `cluster_id` is 22 characters of base64.
+    """The first record of a cluster.
 
     `founding_id` is generated at every bootstrap, so it distinguishes clusters that were created with the same cluster
     id. It is None if the first 0.1.0 (66422b8) created the cluster.

@@ -207,7 +207,7 @@ _VARIABLES = st.sampled_from(
 
 @given(st.dictionaries(_VARIABLES, _VALUES))
 def test_added_defaults_do_not_override_given_values(environment: dict[str, str]) -> None:
-    """Only an empty host is replaced; all other values are unchanged."""
+    """Only an empty host is replaced, and a missing listener for the controller is added."""
     try:
         reported = read_environment(environment).values
         added = container_settings(environment, {}, hostname="h", volumes=()).values
@@ -215,6 +215,9 @@ def test_added_defaults_do_not_override_given_values(environment: dict[str, str]
         return
     assert added.keys() <= BROKER_KEYS.keys()
     for key in added.keys() & {key for key, value in reported.items() if value.strip()}:
+        if key == "listeners":
+            assert added[key].startswith(f"{reported[key]},")
+            continue
         assert key == "advertised.listeners"
         assert added[key].replace("://h:", "://:") == reported[key].replace("://h:", "://:")
 

@@ -78,8 +78,9 @@ def test_conflicting_variables_for_one_key_are_rejected() -> None:
 @pytest.mark.parametrize("variable", ["CLUSTER_ID", "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"])
 def test_cluster_id_is_read_and_validated(variable: str) -> None:
     assert read_environment({variable: CLUSTER_ID}).values == {"blumfeld.cluster.id": CLUSTER_ID}
-    with pytest.raises(ConfigError, match=f"{variable}='east' is not a valid cluster id"):
-        read_environment({variable: "east", "KAFKA_NODE_ID": "1"})
+    assert read_environment({variable: "east-1", "KAFKA_NODE_ID": "1"}).values["blumfeld.cluster.id"] == "east-1"
+    with pytest.raises(ConfigError, match=f"{variable}='east/1' is not a valid cluster id"):
+        read_environment({variable: "east/1", "KAFKA_NODE_ID": "1"})
 
 
 def test_an_unrelated_cluster_id_variable_is_ignored() -> None:

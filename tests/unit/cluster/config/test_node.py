@@ -56,7 +56,7 @@ def config(**values: str) -> NodeConfig:
             },
             ("add CONTROLLER://HOST:9093 to advertised.listeners",),
         ),
-        ({"blumfeld_cluster_id": "short"}, ("blumfeld.cluster.id", "'short'")),
+        ({"blumfeld_cluster_id": "a/b"}, ("blumfeld.cluster.id", "'a/b'")),
     ],
 )
 def test_refused(values: dict[str, str], words: tuple[str, ...]) -> None:

@@ -1,0 +1,175 @@
+"""Containers that were written for ZooKeeper become one controller and its brokers."""
+
+import os
+import socket
+import threading
+
+import pytest
+
+from cli.container import settings, zookeeper
+from cli.container.settings import read_container, unused_settings
+from cluster.config.node import node_config
+from cluster.config.properties import BrokerProperties
+from cluster.config.values import ConfigError
+from cluster.ids import Endpoint
+from controller.kafka_clients import ZOOKEEPER_RESPONSES
+from tests.unit.cli.container.test_container import mount
+
+CONNECT = {"KAFKA_ZOOKEEPER_CONNECT": "zk:32181"}
+#: Shape -> its variables, and the port that each listener binds with the address that it advertises.
+BROKERS = {
+    "one listener": ({"KAFKA_ADVERTISED_LISTENERS": "PLAINTEXT://localhost:29092"}, ["29092 localhost:29092"]),
+    "two derived": (
+        {"KAFKA_BROKER_ID": "3", "KAFKA_ADVERTISED_LISTENERS": "IN://kafka:9093,OUT://localhost:9092"},
+        ["9093 kafka:9093", "9092 localhost:9092"],
+    ),
+    "two given": (
+        {
+            "KAFKA_BROKER_ID": "-1",
+            "KAFKA_LISTENERS": "IN://:9093,OUT://:9094",
+            "KAFKA_ADVERTISED_LISTENERS": "IN://:9093,OUT://localhost:1",
+        },
+        ["9093 c0ffee:9093", "9094 localhost:1"],
+    ),
+    "authorizer": ({"KAFKA_AUTHORIZER_CLASS_NAME": "kafka.security.authorizer.AclAuthorizer"}, ["9092 c0ffee:9092"]),
+    "host name": ({"KAFKA_ADVERTISED_HOST_NAME": "kafka"}, ["9092 kafka:9092"]),
+    "host and ports": (
+        {"KAFKA_ADVERTISED_HOST_NAME": "::1", "KAFKA_PORT": "9095", "KAFKA_ADVERTISED_PORT": "2"},
+        ["9095 ::1:2"],
+    ),
+    "bitnami": ({"KAFKA_CFG_ADVERTISED_LISTENERS": "PLAINTEXT://localhost:29092"}, ["9092 localhost:29092"]),
+    "nothing": ({"ALLOW_PLAINTEXT_LISTENER": "yes", "KAFKA_PORT": "tcp://10.0.0.1:1"}, ["9092 c0ffee:9092"]),
+}
+
+
+@pytest.fixture
+def read(tmp_path, monkeypatch):
+    monkeypatch.setattr(socket, "gethostname", lambda: "c0ffee")
+    monkeypatch.setattr(settings, "is_named_zookeeper", lambda: False)
+    monkeypatch.setattr(os.path, "ismount", os.path.isdir)
+    return lambda environment: read_container(environment, tmp_path)
+
+
+def config_of(container):
+    return node_config(BrokerProperties.of(container.node.values))
+
+
+def addresses(config):
+    return [f"{each.bind.port} {each.advertised.host}:{each.advertised.port}" for each in config.listeners]
+
+
+@pytest.mark.parametrize("shape", BROKERS)
+def test_a_broker_joins_the_controller_at_zookeepers_address(read, shape):
+    variables, expected = BROKERS[shape]
+    config = config_of(read(variables | CONNECT | {"ZOOKEEPER_CLIENT_PORT": "32181"}))
+    controller = config_of(read({"ZOOKEEPER_CLIENT_PORT": "32181"}))
+    assert (addresses(config), config.is_controller) == (expected, False)
+    assert config.voters == {controller.node_id: Endpoint("zk", controller.controller_bind.port)}
+    assert config.node_id != controller.node_id
+
+
+@pytest.mark.parametrize("shape", BROKERS)
+def test_the_cure_for_a_single_broker_keeps_its_addresses(read, shape):
+    variables, expected = BROKERS[shape]
+    removal, *assignments = read(variables | CONNECT).single_node_cure.split(" and set ")
+    assert removal == "remove KAFKA_ZOOKEEPER_CONNECT"
+    config = config_of(read(variables | dict(each.split("=") for each in assignments)))
+    assert (addresses(config), config.controller_bind.host) == (expected, "127.0.0.1")
+    assert config_of(read(variables)).is_controller
+
+
+@pytest.mark.parametrize(
+    ("variables", "port"),
+    [
+        ({"ZOOKEEPER_TICK_TIME": "2000", "ZOOKEEPER_SERVERS": "zoo1:2888:3888"}, 2181),
+        ({"ALLOW_ANONYMOUS_LOGIN": "yes", "ZOO_PORT_NUMBER": "2182"}, 2182),
+        ({"ZOO_MY_ID": "1", "ZOO_SERVERS": "server.1=zoo:2888:3888;0.0.0.0:2183"}, 2183),
+    ],
+)
+def test_zookeepers_variables_make_a_controller_beside_zookeepers_files(read, tmp_path, variables, port):
+    mount(tmp_path, "/bitnami/zookeeper/data/myid", "1")
+    config = config_of(read(variables))
+    assert (config.is_broker, config.controller_bind.port, config.log_dir) == (
+        False,
+        port,
+        "/bitnami/zookeeper/blumfeld",
+    )
+
+
+def test_a_container_without_variables_is_a_controller_only_under_zookeepers_name(read, monkeypatch):
+    assert config_of(read({})).is_broker
+    monkeypatch.setattr(settings, "is_named_zookeeper", lambda: True)
+    assert not config_of(read({})).is_broker
+    assert config_of(read({"KAFKA_NODE_ID": "1"})).is_broker
+
+
+@pytest.mark.parametrize(
+    ("variables", "cure"),
+    [
+        ({"KAFKA_ZOOKEEPER_CONNECT": "a:2181,b:2181"}, "keep one ZooKeeper service"),
+        ({"ZOOKEEPER_SERVERS": "a:2888:3888;b:2888:3888"}, "keep one ZooKeeper service"),
+        ({"ZOO_SERVERS": "server.1=a:2888:3888;2181 server.2=b:2888:3888;2181"}, "keep one ZooKeeper service"),
+        ({"KAFKA_ZOOKEEPER_CONNECT": "a:2181/kafka"}, "set KAFKA_ZOOKEEPER_CONNECT=a:2181,"),
+        ({"KAFKA_ADVERTISED_LISTENERS": "A://_{HOSTNAME_COMMAND}:1"}, "write the address"),
+    ],
+)
+def test_what_could_split_or_merge_clusters_is_refused(read, variables, cure):
+    with pytest.raises(ConfigError, match=cure):
+        read(variables)
+
+
+def test_a_generated_id_differs_between_brokers_and_stays_with_the_data(read, tmp_path):
+    def node_id(host):
+        return config_of(read(CONNECT | {"KAFKA_ADVERTISED_HOST_NAME": host})).node_id
+
+    assert node_id("a") == node_id("a") != node_id("b")
+    mount(tmp_path, "/kafka/blumfeld/meta.properties", f"version=1\ncluster.id=c\nnode.id=7\ndirectory.id={'A' * 22}")
+    assert node_id("a") == 7
+
+
+@pytest.mark.parametrize(
+    "files", [{"meta.properties": "version=0\n"}, {"meta.properties": "version=1", "__cluster_metadata-0/a": ""}]
+)
+def test_a_volume_of_apache_kafka_is_refused(read, tmp_path, files):
+    for name, text in files.items():
+        mount(tmp_path, f"/var/lib/kafka/data/{name}", text)
+    with pytest.raises(ConfigError, match="has the data of Apache Kafka"):
+        read(CONNECT)
+
+
+def test_defaults_go_to_the_controller_and_what_is_not_applied_is_named(read, tmp_path):
+    mount(tmp_path, "/docker-entrypoint-initdb.d/topics.sh", "")
+    variables = CONNECT | {"KAFKA_MIN_INSYNC_REPLICAS": "2", "KAFKA_SASL_ENABLED_MECHANISMS": "SCRAM-SHA-256"}
+    container = read(variables | {"KAFKA_LISTENERS": "SASL_PLAINTEXT://:9092"})
+    assert container.cluster_defaults == {"min.insync.replicas": "2"}
+    defaults, scripts = unused_settings(container, config_of(container), tmp_path)
+    assert "KAFKA_MIN_INSYNC_REPLICAS: set the same in ZooKeeper's service" in defaults
+    assert "initdb.d are not run" in scripts
+
+
+def wait_for_responses(*responses):
+    """Wait for a server that gives these responses in turn, and return what was reported meanwhile."""
+    reports = []
+    with socket.create_server(("127.0.0.1", 0)) as server:
+
+        def serve():
+            for response in responses:
+                with server.accept()[0] as connection:
+                    connection.recv(4)
+                    connection.sendall(response)
+
+        threading.Thread(target=serve, daemon=True).start()
+        zookeeper.wait_for_controller(Endpoint(*server.getsockname()), "remove the line", reports.append)
+    return reports
+
+
+def test_a_broker_waits_for_its_controller_and_says_what_to_change():
+    (report,) = wait_for_responses(b"", ZOOKEEPER_RESPONSES[b"srvr"])
+    assert "ZOOKEEPER_CLIENT_PORT=" in report
+    assert report.endswith("remove the line")
+
+
+@pytest.mark.parametrize("response", [b"Zookeeper version: 3.8.4\n" * 9, b"srvr is not executed"])
+def test_a_real_zookeeper_is_refused(response):
+    with pytest.raises(ConfigError, match=r"a real ZooKeeper cannot be used: give the service 127\.0\.0\.1 this"):
+        wait_for_responses(response)
