@@ -90,7 +90,7 @@ class _ClusterStartFailed(click.ClickException):
     metavar="DURATION",
     default="12s",
     show_default=True,
-    help="How long writes-held holds writes.",
+    help="How long writes are held, or get a sink's errors.",
 )
 @click.option(
     "--settle",

@@ -12,6 +12,15 @@ _ABOUT_A_CLIENT: Final = re.compile(r"\S+ (?:WARNING|ERROR) +\S+ broker\.(?:netw
 #: Each connection has another port, and a repeated message says how often it was left out.
 _VARYING: Final = re.compile(r"\d+")
 _WARNINGS_MAX: Final = 5
+_UNSUPPORTED: Final = re.compile(r"\w+ version \d+ is not supported")
+
+
+def with_unsupported_request(reason: str, warnings: Sequence[str]) -> str:
+    """Replace the advice for a program that has not started, if the brokers have rejected one of its requests."""
+    if not (found := _UNSUPPORTED.search("\n".join(warnings))):
+        return reason
+    advice = "use a newer client library, or turn off the feature that sends this request"
+    return f"{reason.partition(' -> ')[0]}, and its {found[0]} -> {advice}"
 
 
 class BrokerWarnings:

@@ -19,6 +19,14 @@ class Habit(Enum):
         "the broker takes a new batch for a retry, and drops it -> send one batch at a time, or use another release of "
         "the library"
     )
+    EARLY_MARKER = (
+        "an input is skipped because it was marked as done before its work was stored -> store the marker in the same "
+        "transaction as the work, or after it"
+    )
+    COMMIT_AT_EXIT = (
+        "a failed write ends the program, which commits its input as it closes -> turn off automatic commits, and "
+        "commit only stored records"
+    )
     EARLY_ANSWER = "the service answers before its record is stored -> wait for each delivery's result, and check it"
     COMMIT_AT_CLOSE = (
         "closing the consumer commits unfinished work -> empty all buffers and flush() before the last commit"
@@ -52,6 +60,53 @@ class Habit(Enum):
         "offsets are committed outside the transaction -> send them to the transaction, and turn off automatic commits"
     )
     NO_TRANSACTION = "output and offsets are not one transaction -> send the offsets to the transaction, or store by id"
+    REPEATED_WRITE = "the program repeats a write whose outcome is unknown -> leave retries to an idempotent producer"
+    UNFINISHED_AT_REVOCATION = (
+        "unfinished work is committed or dropped at a revocation -> finish it and flush() before the commit"
+    )
+    STALE_WRITE = (
+        "a late write of the former owner replaces newer data -> write only if the stored offset or version is older"
+    )
+    FORMER_OWNER = "the former owner still writes -> send the offsets to the transaction, or store by id"
+    COUNTED_OFFSETS = "offsets are taken to have no gaps -> commit the last record's offset plus one"
+
+    def text(self, *, is_sink: bool) -> str:
+        """Return the habit with the cure for a topic, or with that for a database or an API."""
+        if is_sink and self in _CURES_AT_A_SINK:
+            return f"{self.value.partition(' -> ')[0]} -> {_CURES_AT_A_SINK[self]}"
+        return self.value
+
+
+_STORE_BY_ID: Final = "store by the record's id: with a unique key and an upsert, or with an idempotency key"
+_CURES_AT_A_SINK: Final = {
+    Habit.EARLY_ANSWER: "answer only after the write has succeeded",
+    Habit.COMMIT_AT_CLOSE: "store all buffered records before the last commit",
+    Habit.IGNORED_ERROR: (
+        "retry until the write succeeds, exit without committing, or send the record to a dead-letter topic; a "
+        "framework's default handler may skip the record after its last attempt"
+    ),
+    Habit.EARLY_COMMIT: "turn off automatic commits, and commit only once the write has succeeded",
+    Habit.UNFINISHED_AT_REVOCATION: "store it before the commit",
+    Habit.NO_TRANSACTION: _STORE_BY_ID,
+    Habit.REPEATED_WRITE: _STORE_BY_ID,
+    Habit.FORMER_OWNER: _STORE_BY_ID,
+}
+#: These habits of a producer explain nothing in a database or an API.
+_OF_PRODUCERS: Final = (
+    Habit.REUSED_SEQUENCE,
+    Habit.WEAK_ACKS,
+    Habit.NO_IDEMPOTENCE,
+    Habit.NO_FENCING,
+    Habit.OFFSETS_OUTSIDE,
+)
+#: The requests always show these habits, so a program without the fact does not have them.
+_ALWAYS_SEEN: Final = (
+    Habit.LATEST,
+    Habit.WEAK_ACKS,
+    Habit.UNCOMMITTED_READS,
+    Habit.OFFSETS_OUTSIDE,
+    Habit.REPEATED_TRANSACTION,
+)
 
 
 #: The habits that can explain each verdict, with the most specific first.
@@ -59,8 +114,10 @@ _EXPLANATIONS: Final = {
     Verdict.LOST: (
         Habit.LATEST,
         Habit.REUSED_SEQUENCE,
+        Habit.EARLY_MARKER,
         Habit.UNAWAITED_WRITE,
         Habit.EARLY_ANSWER,
+        Habit.COMMIT_AT_EXIT,
         Habit.COMMIT_AT_CLOSE,
         Habit.OVERTAKING_COMMIT,
         Habit.IGNORED_ERROR,
@@ -79,6 +136,7 @@ _EXPLANATIONS: Final = {
         Habit.NO_TRANSACTION,
     ),
 }
+_FAILURES: Final = ("refuse", "error", "lose-response")
 #: The limit of `group.share.delivery.count.limit`, which the cluster of the scenarios uses.
 DELIVERIES_MAX: Final = 25
 
@@ -97,6 +155,8 @@ class Evidence:
         self.reads_uncommitted = False
         #: Whether the program has got SIGTERM.
         self.is_stopping = False
+        self.has_failed_write = False
+        self.has_committed_during_faults = False
         self._facts: dict[Habit, str] = {}
         #: The contents of the batches that brokers have got, by producer, epoch, partition and sequence.
         self._sequences: dict[tuple[int, int, TopicPartition, int], int] = {}
@@ -105,6 +165,8 @@ class Evidence:
         self._releases: dict[tuple[object, int, int], int] = {}
         #: The action of the fault that has hit the last write, if any.
         self._last_write_fault = ""
+        #: Whether the program has written nothing since it first committed past a failed write.
+        self._may_be_closing = False
         self._has_aborted = False
         self._has_lost_commit_response = False
         self._apis: set[str] = set()
@@ -112,17 +174,43 @@ class Evidence:
     def note(self, habit: Habit, fact: str) -> None:
         self._facts.setdefault(habit, fact)
 
-    def cause_of(self, verdict: Verdict) -> Cause | None:
-        return next((Cause(each, self._facts[each]) for each in _EXPLANATIONS[verdict] if each in self._facts), None)
+    def cause_of(self, verdict: Verdict, *, is_sink: bool = False) -> Cause | None:
+        """`is_sink` says that the records are lost or doubled in a database or an API."""
+        habits = (each for each in _EXPLANATIONS[verdict] if not (is_sink and each in _OF_PRODUCERS))
+        return next((Cause(each, self._facts[each]) for each in habits if each in self._facts), None)
+
+    def allows(self, habit: Habit, *, is_sink: bool) -> bool:
+        """Return whether the program can have a habit, although no fact points to it."""
+        match habit:
+            case Habit.IGNORED_ERROR:
+                return self.has_failed_write
+            case Habit.EARLY_COMMIT | Habit.OVERTAKING_COMMIT | Habit.COMMIT_AT_CLOSE:
+                return self.has_committed_during_faults
+            case Habit.EARLY_MARKER:
+                return is_sink
+            case Habit.NO_TRANSACTION | Habit.FORMER_OWNER:
+                return is_sink or "TxnOffsetCommit" not in self._apis
+        return habit not in _ALWAYS_SEEN
 
     def on_write(self, action: str) -> None:
         """Note a write to a topic or a sink. `action` is that of its fault, or empty."""
         self._last_write_fault = action
+        self.has_failed_write |= action in _FAILURES
+        self._may_be_closing = False
+
+    def on_exit(self) -> None:
+        """Note that the program has ended by itself."""
+        if self._may_be_closing and Habit.IGNORED_ERROR in self._facts:
+            del self._facts[Habit.IGNORED_ERROR]
+            self.note(Habit.COMMIT_AT_EXIT, "offsets were committed after a failed write, and then the program ended")
+        self._may_be_closing = False
+        self._last_write_fault = ""
 
     def on_commit(self, *, is_write_held: bool, is_answer: bool = False) -> None:
         """Note that the program has called some input done: by a commit, or by its answer to a caller."""
         done = "an id was accepted" if is_answer else "offsets were committed"
-        if self._last_write_fault in ("refuse", "http-error", "lose-response"):
+        if self._last_write_fault in _FAILURES:
+            self._may_be_closing |= not is_answer and Habit.IGNORED_ERROR not in self._facts
             self.note(Habit.IGNORED_ERROR, f"{done} after a failed write, and before any further write")
         elif is_write_held and is_answer:
             self.note(Habit.EARLY_ANSWER, f"{done} while a write had no response")

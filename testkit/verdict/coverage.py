@@ -1,6 +1,6 @@
 """Lists what a series of scenarios has not tested, so that a pass claims no more than was shown. No I/O."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from client.wording import count
 from testkit.verdict.fields import CHECK
@@ -8,6 +8,7 @@ from testkit.verdict.findings import Verdict
 from testkit.verdict.plan import Plan
 from testkit.verdict.reference import Reference
 from testkit.verdict.report import Result
+from testkit.verdict.sinks import SinkUse
 
 
 def untested(
@@ -32,7 +33,21 @@ def untested(
         )
     if not plan.exactly_once:
         lines.append("whether each record is written only once -> pass --exactly-once")
-    return lines + ([] if plan.drive else _unchecked_output(plan, reference))
+    return lines + (["any field of the outputs but their ids"] if plan.drive else _unchecked_output(plan, reference))
+
+
+def untested_at_sinks(plan: Plan, uses: Mapping[str, SinkUse]) -> list[str]:
+    """Return the kinds of faults that a sink cannot get. `uses` has the sinks that the program uses without faults."""
+    lines = []
+    for variable in (each.variable for each in plan.sinks):
+        if (use := uses.get(variable)) is None:
+            lines.append(f"any fault at {variable}, as the program sends nothing there without faults")
+            continue
+        if not use.has_writes:
+            lines.append(f"whether a fault at {variable} has hit a write, as none of its requests is a readable write")
+        if not use.can_get_errors:
+            lines.append(f"error responses from {variable}, as only PostgreSQL and HTTP/1 without TLS get those")
+    return lines
 
 
 def _unhit_topics(plan: Plan, reference: Reference, hit_topics: Collection[str]) -> list[str]:
@@ -47,7 +62,8 @@ def _unhit_topics(plan: Plan, reference: Reference, hit_topics: Collection[str])
 
 def _unchecked_output(plan: Plan, reference: Reference) -> list[str]:
     if reference.is_totals:
-        return ["whether the totals without faults are right, and whether a doubled record hides a lost one"]
+        left_out = [_fields_text(reference.left_out, "the totals")] if reference.left_out else []
+        return ["whether the totals without faults are right, and whether a doubled record hides a lost one", *left_out]
     lines = []
     tracer = reference.tracer
     if tracer.untraced_topics and not plan.every_input:
@@ -58,6 +74,8 @@ def _unchecked_output(plan: Plan, reference: Reference) -> list[str]:
     if not reference.is_distinct:
         lines.append("whether a doubled record hides a lost one, as some outputs are equal -> give each record an id")
     uncompared = {topic: names for topic in reference.fields if (names := reference.uncompared_fields(topic))}
-    return lines + [
-        f"the field{'s' if len(names) > 1 else ''} {', '.join(names)} of {topic}" for topic, names in uncompared.items()
-    ]
+    return lines + [_fields_text(names, topic) for topic, names in uncompared.items()]
+
+
+def _fields_text(names: Sequence[str], owner: str) -> str:
+    return f"the field{'s' if len(names) > 1 else ''} {', '.join(names)} of {owner}"

@@ -14,7 +14,7 @@ from typing import Final
 from client import Producer
 from testkit.verdict.accounting import judge_accepted, judge_every_input
 from testkit.verdict.fields import Output
-from testkit.verdict.findings import Finding, Undecided, Verdict
+from testkit.verdict.findings import Finding, NotStarted, Undecided, Verdict
 from testkit.verdict.judge import conclude
 from testkit.verdict.outcome import QUIET_S, Failure, Outcome, check_the_check, check_the_sinks
 from testkit.verdict.program import Program
@@ -46,6 +46,10 @@ class DrivenTrial(Trial):
         return len(self.accepted) - self._probe_count >= max(1, share * len(self.stage.records))
 
     @property
+    def is_done_with_input(self) -> bool:
+        return self.has_fetched_all
+
+    @property
     def is_reading(self) -> bool:
         return self._ready_start == len(self.traffic.starts)
 
@@ -59,7 +63,7 @@ class DrivenTrial(Trial):
         await self.keep_running()
         while not self.is_reading:
             if time.monotonic() > deadline:
-                raise Undecided(
+                raise NotStarted(
                     f"after {self.timeout_s:g} s the service has accepted no id -> let --drive send each id from its "
                     "standard input, and print the accepted ones"
                 )
@@ -166,7 +170,7 @@ async def take_driven_reference(stage: Stage) -> tuple[Reference, Profile]:
             inputs = list(dict.fromkeys((*trial.accepted, *trial.offered)))
             return Tracer(inputs, outputs, plan.id_fields, plan.dead_letters).for_inputs(list(trial.accepted))
 
-        trial.sink_use = profile.sink_use
+        trial.is_reference = True
         finding, outputs = await _run_to_the_end(trial, lambda found: judge_every_input(tracer_for(found), found))
         if finding.verdict is Verdict.UNDECIDED:
             raise Undecided(finding.reason)
@@ -184,4 +188,4 @@ async def take_driven_reference(stage: Stage) -> tuple[Reference, Profile]:
 
 async def finish_driven(trial: DrivenTrial, reference: Reference) -> Finding:
     finding, _ = await _run_to_the_end(trial, lambda found: judge_accepted(reference, trial.accepted, found))
-    return conclude(finding, unfired=trial.unfired)
+    return conclude(finding, unfinished="" if finding.is_whole else trial.loss_excuse, unfired=trial.unfired)

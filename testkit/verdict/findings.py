@@ -11,6 +11,10 @@ class Undecided(Exception):
     """The error that ends a scenario without a verdict. The message gives the cause and a fix."""
 
 
+class NotStarted(Undecided):
+    """The error for a program that does not get as far as its work."""
+
+
 class Verdict(StrEnum):
     """What a scenario has shown about the program's output."""
 

@@ -17,7 +17,7 @@ from testkit.verdict.findings import Finding, Verdict
 from testkit.verdict.findings import Undecided as Undecided
 from testkit.verdict.reference import Reference, identity
 from testkit.verdict.reference import make_reference as make_reference
-from testkit.verdict.totals import compare_totals
+from testkit.verdict.totals import changed_fields, compare_totals, number_fields
 
 
 class Difference(NamedTuple):
@@ -182,10 +182,23 @@ def _compare_totals(reference: Reference, found: Sequence[Output], *, exactly_on
     if not finding.is_whole or (exactly_once and finding.verdict is Verdict.DOUBLED):
         return finding
     others = {name: compare_totals(reference.records, found, [name]) for name in reference.unnamed_totals}
-    if changed := {name: each for name, each in others.items() if each.verdict not in (Verdict.RIGHT, finding.verdict)}:
-        records = list(dict.fromkeys(record for each in changed.values() for record in each.records))
+    changed = {
+        name: each.records for name, each in others.items() if each.verdict not in (Verdict.RIGHT, finding.verdict)
+    }
+    judged = {*(reference.id_fields or number_fields(reference.records)), *others, *reference.left_out}
+    # A total that is too high explains other changes in its record.
+    doubled = {each[:2] for each in finding.records}
+    for name, records in changed_fields(reference.records, found).items():
+        if name not in judged and (unexplained := [each for each in records if each[:2] not in doubled]):
+            changed[name] = unexplained
+    if not changed:
+        return finding
+    records = list(dict.fromkeys(record for each in changed.values() for record in each))
+    if changed.keys() <= others.keys():
         return Finding(Verdict.UNDECIDED, _change_text(count(len(records), "key"), list(changed), "add"), records)
-    return finding
+    ignored = " ".join(f"--ignore-field {each}" for each in changed)
+    reason = f"{count(len(records), 'key')} with another {', '.join(changed)} than without faults"
+    return Finding(Verdict.UNDECIDED, f"{reason} -> write totals as numbers; if it is harmless, {ignored}", records)
 
 
 def _periodic_topics(reference: Reference) -> set[str]:

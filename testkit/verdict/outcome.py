@@ -57,20 +57,20 @@ class Outcome:
 
     @property
     def outputs(self) -> list[Output]:
-        ignored = {*self._profile.ignored, *self._stage.plan.inputs}
-        named = {*self._stage.plan.outputs, *self._stage.plan.dead_letters}
-        return self._rows + [
-            each
-            for each in self._decoded
-            if each.topic in named or not (each.topic in ignored or INTERNAL_TOPIC.search(each.topic))
-        ]
+        return self._rows + [each for each in self._decoded if self._is_compared(each.topic)]
+
+    def _is_compared(self, topic: str) -> bool:
+        plan = self._stage.plan
+        is_ignored = topic in self._profile.ignored or topic in plan.inputs or INTERNAL_TOPIC.search(topic)
+        return topic in plan.outputs or topic in plan.dead_letters or not is_ignored
 
     async def _read(self, *, is_final: bool = False) -> None:
         # Some records do not pass the proxy: the dead letters of a share group, and those of the REST proxy.
         topics = {*self._trial.traffic.written, *self._stage.plan.outputs, *self._stage.plan.dead_letters}
         records = await self._stage.read(topics, is_final=is_final)
         if records != self._records:
-            self._records, self._decoded = records, await self._stage.decode(records)
+            self._decoded = await self._stage.decode([each for each in records if self._is_compared(each.topic)])
+            self._records = records
 
     @property
     def row_count(self) -> int:
@@ -218,7 +218,7 @@ async def run_again(stage: Stage, profile: Profile, reference: Reference) -> lis
 
 def check_the_sinks(stage: Stage, profile: Profile) -> None:
     """Raise Undecided if the program has bypassed the relay."""
-    if stage.plan.sinks and not profile.sink_use.is_used:
+    if stage.plan.sinks and not profile.sinks:
         names = " or ".join(each.variable for each in stage.plan.sinks)
         raise Undecided(f"the program sent nothing to the address in {names} -> take the address from that variable")
 
@@ -244,7 +244,7 @@ async def _undisturbed(
         outcome = Outcome(trial)
         traffic = trial.traffic
         named = set(stage.plan.outputs)
-        trial.sink_use = profile.sink_use
+        trial.is_reference = True
         await trial.start()
         # What is written before any input, such as an announcement of the start, is not an output.
         profile.ignored |= traffic.written - named

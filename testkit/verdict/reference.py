@@ -6,10 +6,10 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any
 
-from testkit.verdict.fields import HEADER_PREFIX, VALUE, Output, fields_of, overlaps, time_words
+from testkit.verdict.fields import HEADER_PREFIX, KEY, VALUE, Output, fields_of, overlaps, time_words
 from testkit.verdict.findings import Undecided, Verdict
 from testkit.verdict.ids import IdIndex, unique_fields
-from testkit.verdict.totals import check_totals_agree, compare_totals, number_fields
+from testkit.verdict.totals import changed_fields, check_totals_agree, compare_totals, field_names, number_fields
 from testkit.verdict.tracing import Tracer
 
 _Fields = Mapping[str, tuple[str, ...]]
@@ -34,6 +34,8 @@ class Reference:
     tracer: Tracer = field(default_factory=Tracer)
     #: The same for totals.
     unnamed_totals: tuple[str, ...] = ()
+    #: The fields beside totals that are not compared: the user ignores them, or they differ without faults.
+    left_out: tuple[str, ...] = ()
 
     @cached_property
     def is_distinct(self) -> bool:
@@ -53,12 +55,15 @@ class Reference:
         return bool(self.tracer.links.get(topic))
 
     def uncompared_fields(self, topic: str) -> list[str]:
-        """Return the fields of a topic's keys and values in which a wrong output would pass."""
-        if VALUE in (compared := self.fields.get(topic, (VALUE,)) + self.unnamed_fields.get(topic, ())):
-            return []
+        """Return the fields of a topic in which a wrong output would pass."""
+        compared = self.fields.get(topic, ()) + self.unnamed_fields.get(topic, ())
         rows = [fields_of(each) for each in self.records if each.topic == topic]
         present = {name for row in rows for name, value in row.items() if value is not None}
-        return sorted(name for name in present - {VALUE, *compared} if not name.startswith(HEADER_PREFIX))
+        return sorted(
+            name
+            for name in present - {VALUE, *compared}
+            if VALUE not in compared or name.startswith((KEY, HEADER_PREFIX))
+        )
 
 
 def identity(record: Output, fields: _Fields) -> tuple[Any, ...]:
@@ -98,7 +103,8 @@ def _reference_of_totals(
     id_fields: Collection[str],
     ignored_fields: Collection[str],
 ) -> Reference:
-    numbers = sorted(name for name in number_fields(first) if not overlaps(name, ignored_fields))
+    ignored = {name for name in field_names(first) if overlaps(name, ignored_fields)}
+    numbers = sorted(number_fields(first) - ignored)
     if ignored_fields and not id_fields:
         if not numbers:
             raise Undecided("no total is left to compare -> check --ignore-field")
@@ -109,7 +115,10 @@ def _reference_of_totals(
         for name in numbers
         if id_fields and name not in id_fields and compare_totals(first, second, [name]).verdict is Verdict.RIGHT
     )
-    return Reference(first, {}, input_count, is_totals=True, id_fields=id_fields, unnamed_totals=unnamed)
+    left_out = tuple(sorted(ignored.union(changed_fields(first, second)).difference(id_fields or numbers, unnamed)))
+    return Reference(
+        first, {}, input_count, is_totals=True, id_fields=id_fields, unnamed_totals=unnamed, left_out=left_out
+    )
 
 
 def without_changing_fields(reference: Reference, later: Sequence[Output]) -> Reference:

@@ -19,19 +19,19 @@ from testkit.proxy.relay import Proxy
 from testkit.proxy.sink_relay import SinkRelay
 from testkit.temporary.cluster_handle import ClusterHandle, helper_cluster
 from testkit.verdict.accounting import describe_inputs
-from testkit.verdict.broker_warnings import BrokerWarnings
+from testkit.verdict.broker_warnings import BrokerWarnings, with_unsupported_request
 from testkit.verdict.causes import DELIVERIES_MAX, Evidence, Habit
-from testkit.verdict.coverage import untested
+from testkit.verdict.coverage import untested, untested_at_sinks
 from testkit.verdict.driven import DrivenTrial, finish_driven, take_driven_reference
-from testkit.verdict.fields import VALUE
-from testkit.verdict.findings import Finding, Undecided, Verdict
+from testkit.verdict.fields import CHECK, VALUE
+from testkit.verdict.findings import Finding, NotStarted, Undecided, Verdict
 from testkit.verdict.judge import compare, conclude
 from testkit.verdict.members import GroupAdmin
 from testkit.verdict.outcome import Failure, finish, run_again, take_reference
 from testkit.verdict.plan import Plan
 from testkit.verdict.reference import Reference, without_changing_fields
 from testkit.verdict.report import REFERENCE, Result, details, plain, summary, verdict_text
-from testkit.verdict.scenarios import SCENARIOS, aims_of, used_features
+from testkit.verdict.scenarios import SCENARIOS, aims_of, missing_proof, used_features
 from testkit.verdict.stage import Stage
 from testkit.verdict.trial import Aim, Profile, Trial, new_trial_of
 from tools.target import Target
@@ -97,7 +97,10 @@ async def _run(
         if plan.port is not None:
             await proxy.port_for(cluster.local.nodes[0].port, socket.create_server((HOST, plan.port)))
         servers = ",".join([f"{HOST}:{await proxy.port_for(node.port)}" for node in cluster.local.nodes])
-        sinks = {each.variable: each.address_through(await relay.listen(each.host, each.port)) for each in plan.sinks}
+        sinks = {
+            each.variable: each.address_through(await relay.listen(each.host, each.port, each.variable))
+            for each in plan.sinks
+        }
         series = _Series(Stage(plan, cluster, target, admin, proxy, servers, log, [], relay, sinks), write)
         results = []
         for name in (REFERENCE, *plan.scenarios):
@@ -109,9 +112,12 @@ async def _run(
     for result in results:
         if result.needs_attention and (text := details(result)):
             write(f"\n{result.name}: {result.finding.verdict}\n{text}\n")
+    gaps = untested(plan, series.reference, results, SCENARIOS, series.hit_topics)
+    if series.reference is not None:
+        gaps += [*untested_at_sinks(plan, series.profile.sinks), *series.gaps]
     lines = [
         *(f"warning: {note}" for note in sorted(series.notes)),
-        *(f"not tested: {each}" for each in untested(plan, series.reference, results, SCENARIOS, series.hit_topics)),
+        *(f"not tested: {each}" for each in dict.fromkeys(gaps)),
         summary(results),
     ]
     write("".join(f"\n{plain(line)}" for line in lines) + "\n")
@@ -126,9 +132,11 @@ class _Series:
         self.notes: set[str] = set()
         #: The topics in which a fault has hit a write that no other failed write could hide.
         self.hit_topics: set[str] = set()
+        #: What the scenarios that ran have not tested.
+        self.gaps: list[str] = []
         self._stage = stage
         self._write = write
-        self._profile = Profile()
+        self.profile = Profile()
         #: Whether a further run without faults may still show that a field changes by itself.
         self._may_run_again = not stage.plan.drive
         self._broker_warnings = BrokerWarnings([node.log_file for node in stage.cluster.local.nodes])
@@ -136,15 +144,20 @@ class _Series:
     async def run(self, name: str) -> Result:
         started = time.monotonic()
         self._write(f"{name:<22}")
+        has_started = True
         try:
             result = await (self._take_reference() if self.reference is None else self._try(name, self.reference))
         except Failure as failure:
             result = _with_cause(Result(name, failure.finding, is_failure=True, fault="none"), failure.evidence)
         except _NO_VERDICT as error:
             result = Result(name, Finding(Verdict.UNDECIDED, str(error)))
+            has_started = not isinstance(error, NotStarted)
         if problem := self._stage.sink_relay.connect_error:
             self.notes.add(f"the sink at {problem}")
         warnings = self._broker_warnings.take()
+        if not has_started:
+            reason = with_unsupported_request(result.finding.reason, warnings)
+            result = replace(result, finding=result.finding._replace(reason=reason))
         if name == REFERENCE and not result.needs_attention:
             self.notes.update(f"a broker says: {each}" for each in warnings)
         seconds = time.monotonic() - started
@@ -155,7 +168,7 @@ class _Series:
     async def _take_reference(self) -> Result:
         await self._stage.load_input()
         take = take_driven_reference if self._stage.plan.drive else take_reference
-        reference, self._profile = await take(self._stage)
+        reference, self.profile = await take(self._stage)
         self.reference = reference
         if reference.is_partial:
             reason = (
@@ -180,10 +193,10 @@ class _Series:
     async def _try(self, name: str, reference: Reference) -> Result:
         scenario = SCENARIOS[name]
         stage = self._stage
-        if not used_features(self._profile, len(stage.cluster.local.nodes), stage.plan)[scenario.needs]:
+        if not used_features(self.profile, len(stage.cluster.local.nodes), stage.plan)[scenario.needs]:
             return Result(name, Finding(Verdict.SKIPPED, f"needs {scenario.needs}"))
         results = []
-        for aim in aims_of(scenario, self._profile, stage.plan, reference):
+        for aim in aims_of(scenario, self.profile, stage.plan, reference):
             results.append(await self._try_at(name, aim))
             if results[-1].is_failure:
                 break
@@ -196,7 +209,7 @@ class _Series:
         if reference.is_totals or reference.is_partial:
             return finding
         self._may_run_again = False
-        self.reference = without_changing_fields(reference, await run_again(self._stage, self._profile, reference))
+        self.reference = without_changing_fields(reference, await run_again(self._stage, self.profile, reference))
         if self.reference == reference:
             return finding
         self._may_run_again = True
@@ -210,39 +223,58 @@ class _Series:
         for _ in range(_ATTEMPTS_MAX):
             reference = self.reference
             assert reference is not None
-            async with new_trial_of(DrivenTrial if stage.plan.drive else Trial, stage, self._profile) as trial:
+            async with new_trial_of(DrivenTrial if stage.plan.drive else Trial, stage, self.profile) as trial:
                 trial.aim = aim or trial.aim
                 await scenario.inject(trial)
                 if trial.aim.lone_topic:
                     # The brokers or the REST proxy may write this topic. The summary then names it as not tested.
                     trial.unfired = ""
-                if aim and (aim.single_topics or len(self._profile.outputs) == 1):
-                    self.hit_topics |= trial.traffic.hit_topics.intersection(aim.single_topics or self._profile.outputs)
+                if aim:
+                    trial.unfired = trial.unfired or missing_proof(aim, self.profile)
+                if aim and (aim.single_topics or len(self.profile.outputs) == 1):
+                    self.hit_topics |= trial.traffic.hit_topics.intersection(aim.single_topics or self.profile.outputs)
                 requests = trial.traffic.story()
-                trial.clear_faults()
+                trial.end_faults()
                 finding = await (
                     finish_driven(trial, reference) if isinstance(trial, DrivenTrial) else finish(trial, reference)
                 )
             log = stage.log_tail()
             finding = await self._judge_again(trial, reference, finding)
             is_accepted = finding.verdict is Verdict.RIGHT or (finding.is_whole and not stage.plan.exactly_once)
-            if not (trial.retry_reason and is_accepted):
+            # After errors, a program may pause for long. Its gaps say so, and a further attempt would end alike.
+            if trial.aim.with_errors or not (trial.retry_reason and is_accepted):
                 break
         else:
             self.notes.add(f"{name}: {trial.retry_reason}")
         self.notes |= trial.traffic.warnings()
         fault = f"{scenario.what} ({aim.place})" if aim and aim.place else scenario.what
         result = Result(name, finding, fault=fault, requests=requests, log=log, inputs=trial.inputs_text)
+        if is_accepted:
+            place = f" ({aim.place})" if aim and aim.sinks else ""
+            self.gaps += [f"in {name}{place}, {each}" for each in trial.gaps]
         if is_accepted or finding.verdict is Verdict.UNDECIDED:
             return result
-        self._profile.has_lost |= finding.verdict is Verdict.LOST
+        self.profile.has_lost |= finding.verdict is Verdict.LOST
         if skipped := trial.traffic.skipped & trial.ends.keys():
             topic, partition = min(skipped)
             trial.evidence.note(Habit.LATEST, f"the first fetch of {topic}/{partition} began after its records")
-        habit = scenario.if_lost if finding.verdict is Verdict.LOST else scenario.if_doubled
-        return _with_cause(replace(result, is_failure=True, habit=habit), trial.evidence)
+        if finding.verdict is Verdict.DOUBLED:
+            return _with_cause(replace(result, is_failure=True), trial.evidence, scenario.if_doubled)
+        assert self.reference is not None
+        lost = {position for each in finding.records for position in self.reference.tracer.sources(each)}
+        if lost and all(map(trial.was_delivered_again, lost)):
+            trial.evidence.note(Habit.EARLY_MARKER, "a start without faults read the lost inputs again")
+        return _with_cause(replace(result, is_failure=True), trial.evidence, scenario.if_lost, aim)
 
 
-def _with_cause(result: Result, evidence: Evidence) -> Result:
-    cause = evidence.cause_of(result.finding.verdict)
-    return result if cause is None else replace(result, habit=cause.habit.value, evidence=cause.fact)
+def _with_cause(result: Result, evidence: Evidence, usual: Habit | None = None, aim: Aim | None = None) -> Result:
+    """Name the habit that the requests show, or else the `usual` one if they allow it.
+
+    Its cure is for the writes of `aim`, or without one for the place of the finding's records.
+    """
+    is_sink = bool(aim.sinks) if aim else all(each.topic == CHECK for each in result.finding.records)
+    if cause := evidence.cause_of(result.finding.verdict, is_sink=is_sink):
+        return replace(result, habit=cause.habit.text(is_sink=is_sink), evidence=cause.fact)
+    if usual and evidence.allows(usual, is_sink=is_sink):
+        return replace(result, habit=usual.text(is_sink=is_sink))
+    return result

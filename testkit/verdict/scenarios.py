@@ -8,6 +8,7 @@ from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from functools import partial
+from itertools import pairwise
 from typing import Final, Literal, NamedTuple
 
 from client import Producer
@@ -20,7 +21,8 @@ from testkit.verdict.members import GroupAdmin
 from testkit.verdict.outcome import Outcome
 from testkit.verdict.plan import Plan
 from testkit.verdict.reference import Reference
-from testkit.verdict.trial import Aim, Destination, Profile, Trial, send
+from testkit.verdict.sinks import Step
+from testkit.verdict.trial import Aim, Profile, Trial, send
 from tools.test_support.topics import checked
 from tools.test_support.waiting import wait_until
 
@@ -37,6 +39,10 @@ _QUIET_S: Final = 1.0
 _LEAD_S: Final = 0.08
 _SINK_CRASHES: Final = 4
 _LONE_TOPICS_MAX: Final = 4
+#: The share of --hold for each fault of a sink but the last.
+_BRIEF: Final = 1 / 8
+#: Most limits of attempts are below this number. Spring's is 10.
+_ATTEMPTS_MIN: Final = 12
 #: Libraries do not retry this error, and it is no reason to skip a record.
 _REFUSAL: Final = "TOPIC_AUTHORIZATION_FAILED"
 #: The time between automatic commits in most libraries.
@@ -47,7 +53,7 @@ _HEARTBEATS: Final = ("Heartbeat", "ConsumerGroupHeartbeat", "StreamsGroupHeartb
 async def _feed_until_fired(trial: Trial, has_fired: Callable[[], object], missing: str, share: float = _PART) -> None:
     """Feed input until the fault fires. A program with large batches needs all of it, or even SIGTERM."""
     profile = trial.profile
-    for part in (share, 1):
+    for part in (share, _PART, 1) if share < _PART / 2 else (share, 1):
         await trial.feed(part)
         await trial.until(
             lambda: has_fired() or trial.has_fetched_all, profile.pause_s + 5 * _PATIENCE_S, restarts=True
@@ -67,14 +73,20 @@ def _on_writes(
     trial: Trial, action: Literal["hold", "refuse", "lose-response"], count: int = 0
 ) -> Sequence[Fault | SinkFault]:
     """Add a fault for each output topic, or for the sinks. A `count` of 0 is no limit."""
-    if trial.aim.destination is Destination.TOPICS:
+    if not trial.aim.sinks:
         error = _REFUSAL if action == "refuse" else ""
         topics = [trial.aim.lone_topic] if trial.aim.lone_topic else sorted(trial.profile.outputs)
         return [trial.add_fault(action, "Produce", topic=topic, count=count, error=error) for topic in topics]
-    # A fault that fires once must not be spent on a login or a query.
-    pattern = trial.profile.sink_use.write_pattern if count else None
-    is_http = trial.aim.destination is Destination.HTTP
-    return [trial.add_sink_fault(SinkFault("http-error" if is_http else action, count, pattern))]
+    uses = [trial.profile.sinks[each] for each in trial.aim.sinks]
+    if trial.aim.with_errors and action == "refuse":
+        return [trial.add_sink_fault(use.errors()[-1].fault) for use in uses]
+    # Where the program only looks something up, a held request would keep it from its writes.
+    return [
+        trial.add_sink_fault(
+            SinkFault(action, count, use.is_last_step if action == "lose-response" else use.is_work, use.variable)
+        )
+        for use in [each for each in uses if each.has_writes] or uses
+    ]
 
 
 def _fired(faults: Sequence[Fault | SinkFault]) -> bool:
@@ -95,6 +107,8 @@ async def _with_work_in_hand(trial: Trial, *, is_buffered: bool = False) -> Sequ
     elif not await trial.until(has_work, trial.timeout_s / 2, restarts=True):
         trial.unfired = "the program took no records"
     await trial.until(lambda: _fired(held), _PATIENCE_S if held and not is_buffered else _LEAD_S)
+    if held and not is_buffered and not _fired(held):
+        trial.gaps.append("the fault during a write, as the program sent none in time")
     return held
 
 
@@ -108,7 +122,9 @@ async def _writes_held(trial: Trial) -> None:
     held = _on_writes(trial, "hold")
     await _feed_until_fired(trial, lambda: _fired(held), "write")
     # The first commit may cover only records that the program filters out.
-    await trial.until(lambda: trial.has_offered(_PART / 2), trial.stage.plan.hold_ms / 1000)
+    hold_s = trial.stage.plan.hold_ms / 1000
+    if not await trial.until(lambda: trial.has_offered(_PART / 2), hold_s) and trial.is_running:
+        trial.gaps.append(f"a wait of more than {hold_s:g} s, as the program was still waiting -> raise --hold")
     await _crash(trial)
 
 
@@ -175,17 +191,83 @@ async def _feed_up_to(trial: Trial, position: int) -> None:
 
 def _refusal_s(trial: Trial) -> float:
     """Programs retry a failed call to a sink themselves, and often give up after a few seconds."""
-    return _PATIENCE_S if trial.aim.destination is Destination.TOPICS else trial.stage.plan.hold_ms / 2000
+    return trial.stage.plan.hold_ms / 2000 if trial.aim.sinks else _PATIENCE_S
 
 
 async def _writes_refused(trial: Trial) -> None:
     await trial.start()
-    refused = _on_writes(trial, "refuse")
-    for topic in trial.aim.dead_letters:
+    aim = trial.aim
+    for topic in aim.dead_letters:
         trial.add_fault("refuse", "Produce", topic=topic, error=_REFUSAL)
+    if aim.sinks:
+        use = trial.profile.sinks[aim.sinks[0]]
+        steps = use.errors() if aim.with_errors else use.cuts()
+        await _fail_in_turn(trial, steps[-1:] if aim.dead_letters else steps)
+        return
+    refused = _on_writes(trial, "refuse")
     await _feed_until_fired(trial, lambda: _fired(refused), "write")
     # A commit may precede a write that the program does not await, or one that only some inputs cause.
-    await trial.until(lambda: not trial.aim.single_topics and trial.has_offered(0), _refusal_s(trial))
+    await trial.until(lambda: not aim.single_topics and trial.has_offered(0), _refusal_s(trial))
+
+
+async def _fail_in_turn(trial: Trial, steps: Sequence[Step]) -> None:
+    """Give a sink each fault briefly, and the last one until the program gives up or the time is over.
+
+    The faults follow each other without a pause, so a program that keeps trying uses up its attempts.
+    """
+    first, last = steps[0].fault, steps[-1].fault
+    trial.add_sink_fault(first)
+    # With a single record in work, all attempts are for that record.
+    await _feed_until_fired(trial, lambda: first.fired, "write", 0 if trial.aim.with_errors else _PART)
+    if trial.unfired:
+        return
+    share = min(_PART, max(_FEW, trial.fed_count) / len(trial.stage.records))
+    began = time.monotonic()
+    for earlier, step in pairwise(steps):
+        await trial.until(lambda: trial.is_done_with_input, trial.stage.plan.hold_ms / 1000 * _BRIEF)
+        trial.clear_faults(earlier.fault)
+        if await _hit_next_attempt(trial, step.fault, share):
+            began = time.monotonic()
+    await _await_giving_up(trial, last, began)
+    if missed := [each.name for each in steps if not each.fault.fired]:
+        trial.gaps.append(f"{', '.join(missed)}, as the program sent no such request in time")
+
+
+async def _hit_next_attempt(trial: Trial, fault: SinkFault, share: float) -> bool:
+    """Add a fault, and wait until it fires. Return whether that has needed new input, as the earlier work is over."""
+    trial.add_sink_fault(fault)
+    is_over = trial.is_done_with_input
+    if not is_over and await trial.until(lambda: fault.fired, _QUIET_S + _REACTION_S):
+        return False
+    is_over |= trial.is_done_with_input
+    # The earlier fault may end the program only now.
+    for _ in range(2):
+        if not trial.is_running:
+            # The start itself may need the sink.
+            trial.clear_faults(fault)
+            await trial.start()
+            trial.add_sink_fault(fault)
+            is_over = True
+        await trial.feed(share)
+        wait_s = trial.profile.pause_s + trial.profile.linger_s + _PATIENCE_S
+        if await trial.until(lambda: fault.fired, wait_s) or trial.is_running:
+            break
+    return is_over
+
+
+async def _await_giving_up(trial: Trial, fault: SinkFault, began: float) -> None:
+    """Wait until the program has exited or is done with its input. Errors last longer while its attempts are few."""
+    hold_s = trial.stage.plan.hold_ms / 1000
+    limit_s = hold_s if trial.aim.with_errors else _refusal_s(trial)
+
+    def is_over() -> bool:
+        may_back_off = trial.aim.with_errors and fault.fired < _ATTEMPTS_MIN
+        return time.monotonic() - began > (2 * limit_s if may_back_off else limit_s)
+
+    await trial.until(lambda: trial.is_done_with_input or is_over(), 2 * limit_s)
+    if trial.is_running and not trial.is_done_with_input:
+        seconds = time.monotonic() - began
+        trial.gaps.append(f"failures for more than {seconds:.0f} s, as the program was still trying -> raise --hold")
 
 
 async def _ack_lost(trial: Trial) -> None:
@@ -193,7 +275,7 @@ async def _ack_lost(trial: Trial) -> None:
     lost = _on_writes(trial, "lose-response", count=1)
 
     def has_no_responses() -> bool:
-        return trial.aim.destination is Destination.TOPICS and trial.traffic.acks == 0
+        return not trial.aim.sinks and trial.traffic.acks == 0
 
     await _feed_until_fired(trial, lambda: _fired(lost) or has_no_responses(), "write")
     if has_no_responses() and not _fired(lost):
@@ -430,9 +512,9 @@ class Scenario(NamedTuple):
     what: str
     #: A key of `used_features`, if the scenario needs one.
     needs: str
-    #: The usual habit behind each failure, with its cure. It is named only if the requests point to no habit.
-    if_lost: str
-    if_doubled: str = Habit.NO_TRANSACTION.value
+    #: The usual habit behind each failure. It is named only if the requests point to no habit, and allow this one.
+    if_lost: Habit
+    if_doubled: Habit = Habit.NO_TRANSACTION
 
 
 _WRITES: Final = "output topics or --sink"
@@ -459,32 +541,46 @@ def used_features(profile: Profile, nodes: int, plan: Plan | None = None) -> dic
     }
 
 
-def _destinations(profile: Profile, needs: str) -> list[Destination]:
+def _destinations(profile: Profile, needs: str) -> list[Aim]:
     has_topics = profile.outputs and (needs == _WRITES or "EndTxn" not in profile.apis)
-    return [*([Destination.TOPICS] if has_topics else []), *([Destination.SINK] if profile.sink_use.is_used else [])]
+    return [*([Aim()] if has_topics else []), *(Aim((each,)) for each in profile.sinks)]
+
+
+def missing_proof(aim: Aim, profile: Profile) -> str:
+    """Say why a fault with this aim cannot show that it has hit a write, if so.
+
+    A sink that readably gets only lookups needs no such proof, if the program's writes are known to go elsewhere.
+    """
+    for use in (profile.sinks[each] for each in aim.sinks):
+        if not use.has_writes and not (use.protocol and profile.writes_somewhere):
+            advice = "write with a plain statement or method" if use.protocol else "turn off TLS, as by sslmode=disable"
+            return f"no request to {use.variable} is a readable write -> {advice}"
+    return ""
 
 
 def aims_of(scenario: Scenario, profile: Profile, plan: Plan, reference: Reference) -> Sequence[Aim | None]:
     """Return the writes to hit, each in a trial of its own: one failed write can hide that another is ignored."""
     if scenario.needs not in (_WRITES, _PLAIN_WRITES):
         return [None]
-    destinations = _destinations(profile, scenario.needs)
-    aims = [Aim(each) for each in destinations]
+    aims = _destinations(profile, scenario.needs)
     if scenario.inject not in (_writes_refused, _one_write_held):
         return aims
-    with_status = [Aim(Destination.HTTP)] if profile.sink_use.is_http else []
+    # A program is most likely to give up, and to write a dead letter, after an error response.
+    failing = [
+        each._replace(with_errors=any(profile.sinks[name].can_get_errors for name in each.sinks)) for each in aims
+    ]
     # The ids with which a service was driven for the reference are in no fixed order.
     routes = {} if plan.drive else _routes(reference)
     unused = tuple(sorted(plan.dead_letters.keys() - profile.outputs))
     first = (min(routes, default=0),)
-    with_letters = [each._replace(dead_letters=unused, inputs=first) for each in (*aims, *with_status) if unused]
+    with_letters = [each._replace(dead_letters=unused, inputs=first) for each in failing if unused]
     sizes = Counter(each.topic for each in reference.records)
     topics = sorted(profile.outputs, key=lambda topic: (sizes[topic], topic))[:_LONE_TOPICS_MAX]
-    lone = [Aim(Destination.TOPICS, topic, inputs=_inputs_for(topic, routes)) for topic in topics]
+    lone = [Aim(lone_topic=topic, inputs=_inputs_for(topic, routes)) for topic in topics]
     if scenario.inject is _writes_refused:
-        return [*aims, *with_status, *with_letters, *(lone if len(lone) > 1 else ())]
+        return [*dict.fromkeys((*failing, *aims)), *with_letters, *(lone if len(lone) > 1 else ())]
     is_rare = any(each.inputs and 2 * sizes[each.lone_topic] <= reference.input_count for each in lone)
-    holds_alone = Destination.TOPICS in destinations and (len(lone) > 1 or is_rare)
+    holds_alone = Aim() in aims and (len(lone) > 1 or is_rare)
     return [*aims, *with_letters, *(lone if holds_alone else ())]
 
 
@@ -507,70 +603,63 @@ def _inputs_for(topic: str, routes: Mapping[int, set[str]]) -> tuple[int, ...]:
     return tuple(inputs)
 
 
-LATEST: Final = Habit.LATEST.value
-_EARLY_COMMIT: Final = Habit.EARLY_COMMIT.value
-_IGNORED_ERROR: Final = Habit.IGNORED_ERROR.value
-_NO_REWIND: Final = Habit.NO_REWIND.value
-
 SCENARIOS: Final = {
-    "writes-held": Scenario(_writes_held, "writes get no response, then kill -9", _WRITES, _EARLY_COMMIT),
+    "writes-held": Scenario(_writes_held, "writes get no response, then kill -9", _WRITES, Habit.EARLY_COMMIT),
     "one-write-held": Scenario(
         _one_write_held,
         "one write gets no response while others do, then kill -9",
         _PLAIN_WRITES,
-        Habit.OVERTAKING_COMMIT.value,
+        Habit.OVERTAKING_COMMIT,
     ),
-    "writes-refused": Scenario(
-        _writes_refused, "writes fail for a moment", _WRITES, f"{_IGNORED_ERROR}; seek back after an abort"
-    ),
+    "writes-refused": Scenario(_writes_refused, "writes fail for a while", _WRITES, Habit.IGNORED_ERROR),
     "ack-lost": Scenario(
         _ack_lost,
         "a write is stored, and its response lost",
         _WRITES,
-        f"{_IGNORED_ERROR}; store a marker against duplicates in the same transaction as its work",
-        Habit.NO_IDEMPOTENCE.value,
+        Habit.EARLY_MARKER,
+        Habit.REPEATED_WRITE,
     ),
     "commits-held": Scenario(
-        _commits_held, "offset commits get no response, then kill -9", "committed offsets", _EARLY_COMMIT
+        _commits_held, "offset commits get no response, then kill -9", "committed offsets", Habit.EARLY_COMMIT
     ),
-    "crash-at-commit": Scenario(_crash_at_commit, "kill -9 as a commit arrives", "commits", _EARLY_COMMIT),
+    "crash-at-commit": Scenario(_crash_at_commit, "kill -9 as a commit arrives", "commits", Habit.EARLY_COMMIT),
     "transaction-held": Scenario(
-        _transaction_held, "EndTxn gets no response, then kill -9", "transactions", Habit.OFFSETS_OUTSIDE.value
+        _transaction_held, "EndTxn gets no response, then kill -9", "transactions", Habit.OFFSETS_OUTSIDE
     ),
     "transaction-ack-lost": Scenario(
         _transaction_ack_lost,
         "a transaction commits, and the response is lost",
         "transactions",
-        _NO_REWIND,
-        Habit.REPEATED_TRANSACTION.value,
+        Habit.NO_REWIND,
+        Habit.REPEATED_TRANSACTION,
     ),
-    "sigterm": Scenario(_sigterm, "SIGTERM while writes are slow", "", Habit.COMMIT_AT_CLOSE.value),
+    "sigterm": Scenario(_sigterm, "SIGTERM while writes are slow", "", Habit.COMMIT_AT_CLOSE),
     "rebalance": Scenario(
         _rebalance,
         "a second member joins and leaves while writes are slow",
         "a group",
-        "unfinished work is committed or dropped at a revocation -> finish it and flush() before the commit",
+        Habit.UNFINISHED_AT_REVOCATION,
     ),
-    "evicted": Scenario(_evicted, "the member's session ends during its work", "a group", _NO_REWIND),
+    "evicted": Scenario(_evicted, "the member's session ends during its work", "a group", Habit.NO_REWIND),
     "frozen": Scenario(
         _frozen,
         "an instance freezes in its work, a second one takes over, and the first returns",
         _TWO_INSTANCES,
-        "a late write of the former owner replaces newer data -> write only if the stored offset or version is older",
-        "the former owner still writes -> send the offsets to the transaction, or store by id",
+        Habit.STALE_WRITE,
+        Habit.FORMER_OWNER,
     ),
-    "backlog": Scenario(_backlog, "input is there before the first start", _OFFSET_READS, LATEST),
+    "backlog": Scenario(_backlog, "input is there before the first start", _OFFSET_READS, Habit.LATEST),
     "aborted-input": Scenario(
         _aborted_input,
         "input is aborted, then written again",
         _OFFSET_READS,
-        "offsets are taken to have no gaps -> commit the last record's offset plus one",
-        Habit.UNCOMMITTED_READS.value,
+        Habit.COUNTED_OFFSETS,
+        Habit.UNCOMMITTED_READS,
     ),
     "leader-killed": Scenario(
         _leader_killed,
         "a leader is killed before its followers have its last writes",
         "three nodes, and topics",
-        Habit.WEAK_ACKS.value,
+        Habit.WEAK_ACKS,
     ),
 }

@@ -1,12 +1,15 @@
 """The addresses of a program's databases and APIs, and what their traffic shows. No I/O."""
 
 import re
-from collections.abc import Mapping
+from collections import Counter
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Final
+from functools import partial
+from typing import Final, NamedTuple
 
 from testkit.local.cluster import HOST
-from testkit.proxy.sink_relay import HTTP_REQUEST
+from testkit.proxy.sink_relay import SinkFault
+from testkit.proxy.sink_requests import HTTP, POSTGRESQL, Effect, Request
 
 _ADDRESS: Final = re.compile(
     r"(?P<before>(?:jdbc:)?(?P<scheme>[a-z][a-z0-9]*)[\w+.-]*://(?:[^/?#]*@)?)?"
@@ -22,11 +25,10 @@ _DEFAULT_PORTS: Final = {
     "redis": 6379,
     "mongodb": 27017,
 }
-#: The requests that make a write final, best first.
-_WRITES: Final = (
-    re.compile(rb"(?<![a-z_])commit(?![a-z_])", re.IGNORECASE),
-    re.compile(rb"\A(POST|PUT|PATCH|DELETE) |(?i:insert\s|update\s|merge\s)"),
-)
+#: The transient errors of each protocol. Programs treat them differently, and the last one lasts longest.
+_ERRORS: Final = {HTTP: ("429", "500", "503"), POSTGRESQL: ("40P01", "53100")}
+_SERIALIZATION_FAILURE: Final = "40001"
+_LONE_TARGETS_MAX: Final = 4
 
 
 @dataclass(frozen=True)
@@ -65,22 +67,76 @@ def parse_sink(text: str, environment: Mapping[str, str]) -> Sink:
     return Sink(variable, host, port, address)
 
 
+class Step(NamedTuple):
+    """One of the faults that a sink gets in turn, with its name for the report."""
+
+    name: str
+    fault: SinkFault
+
+
+@dataclass
 class SinkUse:
-    """A summary of what a program sends to its sinks while it works on its input."""
+    """A summary of what a program sends to one sink while it works on its input, and the faults that fit."""
 
-    def __init__(self) -> None:
-        self.is_used = False
-        self.is_http = False
-        self._seen: set[re.Pattern[bytes]] = set()
+    variable: str
+    #: Empty if the relay cannot read the traffic.
+    protocol: str = ""
+    effects: set[Effect] = field(default_factory=set)
+    targets: Counter[str] = field(default_factory=Counter)
 
-    def observe(self, data: bytes) -> None:
-        self.is_used = True
-        self.is_http |= bool(HTTP_REQUEST.match(data))
-        # A path or a body may hold any word.
-        patterns = _WRITES[1:] if self.is_http else _WRITES
-        self._seen.update(each for each in patterns if each.search(data))
+    def observe(self, request: Request) -> None:
+        self.protocol = request.protocol or self.protocol
+        self.effects.add(request.effect)
+        if request.target:
+            self.targets[request.target] += 1
 
     @property
-    def write_pattern(self) -> re.Pattern[bytes] | None:
-        """What marks the program's writes, or None if they cannot be told from its other requests."""
-        return next((each for each in _WRITES if each in self._seen), None)
+    def has_writes(self) -> bool:
+        return not self.effects.isdisjoint((Effect.WRITE, Effect.COMMIT))
+
+    @property
+    def can_get_errors(self) -> bool:
+        return self.protocol in _ERRORS
+
+    def is_work(self, request: Request) -> bool:
+        """Return whether a fault should hit this request: a write, or else a read, or else anything."""
+        if self.has_writes:
+            return request.is_write
+        return request.effect is Effect.READ or Effect.READ not in self.effects
+
+    def is_last_step(self, request: Request) -> bool:
+        """Return whether the sink has stored the work once it responds to this request."""
+        is_pending = request.effect is Effect.WRITE and Effect.COMMIT in self.effects and not request.is_autocommit
+        return self.is_work(request) and not is_pending
+
+    def cuts(self) -> list[Step]:
+        """Return a cut at the writes, which a cut at an earlier request would hide, and then one at all requests."""
+        at_writes = Step("a cut connection at a write", SinkFault("refuse", 0, self.is_work, self.variable))
+        return [*([at_writes] if self.has_writes else []), Step("an outage", SinkFault("refuse", sink=self.variable))]
+
+    def errors(self) -> list[Step]:
+        """Return the errors. Some hit only one request of the work, as a checked write hides an unchecked one."""
+        *brief, lasting = _ERRORS[self.protocol]
+
+        def step(error: str, place: str = "", selects: Callable[[Request], bool] = self.is_work) -> Step:
+            def is_hit(request: Request) -> bool:
+                return request.protocol == self.protocol and request.effect is not Effect.UNKNOWN and selects(request)
+
+            return Step(f"{error_name(error)}{place}", SinkFault("error", 0, is_hit, self.variable, error))
+
+        steps = [step(each) for each in brief]
+        if Effect.COMMIT in self.effects:
+            steps.append(step(_SERIALIZATION_FAILURE, " at a commit", lambda request: request.effect is Effect.COMMIT))
+        # A path that occurs once has an id in it.
+        targets = [name for name, times in self.targets.most_common(_LONE_TARGETS_MAX) if times > 1]
+        if len(targets) > 1:
+            steps += [step(lasting, f" only for {name}", partial(self._spares_others, name)) for name in targets]
+        return [*steps, step(lasting)]
+
+    def _spares_others(self, target: str, request: Request) -> bool:
+        """Select the writes to `target`, and to places where the program may park a record after the error."""
+        return bool(request.target) and (request.target == target or request.target not in self.targets)
+
+
+def error_name(error: str) -> str:
+    return f"status {error}" if error in _ERRORS[HTTP] else f"error {error}"

@@ -69,7 +69,9 @@ class Stage:
 
     @cached_property
     def _decoder(self) -> OutputDecoder:
-        return OutputDecoder(SchemaRegistry(self.cluster.local.schema_registry_url or ""))
+        # The registry starts at its first request.
+        url = self.cluster.local.schema_registry_url or ""
+        return OutputDecoder(SchemaRegistry(url, timeout_ms=self.plan.timeout_ms))
 
     @property
     def second_state_directory(self) -> Path:

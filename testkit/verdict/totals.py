@@ -2,30 +2,57 @@
 
 import json
 import math
+import re
 from collections.abc import Collection, Sequence
+from typing import Any, Final
 
 from client.wording import count
-from testkit.verdict.fields import Output, leaves
+from testkit.verdict.fields import VALUE, Output, leaves
 from testkit.verdict.findings import Finding, Undecided, Verdict
 
 _Totals = dict[tuple[str, bytes | None, str], tuple[float, Output]]
+#: JSON has Protobuf's 64-bit integers and Avro's decimals as such text.
+_NUMERIC_TEXT: Final = re.compile(r"-?[0-9]{1,40}(\.[0-9]+)?([eE][+-]?[0-9]{1,2})?")
+
+
+def _last_values(records: Sequence[Output]) -> dict[tuple[str, bytes | None, str], tuple[Any, Output]]:
+    """Return the fields of each key's last record, by topic, key and field."""
+    values = {}
+    for record in {each[:2]: each for each in records}.values():
+        data = record.value or b""
+        try:
+            fields = dict(leaves(json.loads(data.decode()), ""))
+        except (ValueError, RecursionError):
+            # Java's serializers of Integer and Long.
+            fields = {"": int.from_bytes(data) if len(data) in (4, 8) and data[0] == 0 else data}
+        for name, value in fields.items():
+            values[record.topic, record.key, name or VALUE] = (value, record)
+    return values
 
 
 def _totals(records: Sequence[Output], names: Collection[str]) -> _Totals:
     """Return the numbers by topic, key and field: those in `names`, or all if that is empty."""
-    totals: _Totals = {}
-    for record in {each[:2]: each for each in records}.values():
-        value = record.value or b""
-        try:
-            numbers = {
-                name: each for name, each in leaves(json.loads(value.decode()), "") if type(each) in (int, float)
-            }
-        except (ValueError, RecursionError):
-            # Java's serializers of Integer and Long.
-            numbers = {"": int.from_bytes(value)} if len(value) in (4, 8) and value[0] == 0 else {}
-        for name in numbers.keys() & (names or numbers):
-            totals[record.topic, record.key, name] = (numbers[name], record)
-    return totals
+    return {
+        key: (float(value) if isinstance(value, str) else value, record)
+        for key, (value, record) in _last_values(records).items()
+        if (not names or key[2] in names)
+        and (type(value) in (int, float) or (isinstance(value, str) and _NUMERIC_TEXT.fullmatch(value)))
+    }
+
+
+def field_names(records: Sequence[Output]) -> set[str]:
+    return {name for *_, name in _last_values(records)}
+
+
+def changed_fields(expected: Sequence[Output], found: Sequence[Output]) -> dict[str, list[Output]]:
+    """Return the fields in which the last records of a key differ, each with those records."""
+    old, new = _last_values(expected), _last_values(found)
+    topics = {each.topic for each in expected}
+    changed: dict[str, list[Output]] = {}
+    for key, (_, record) in (old | new).items():
+        if record.topic in topics and old.get(key, (None,))[0] != new.get(key, (None,))[0]:
+            changed.setdefault(key[2], []).append(record)
+    return changed
 
 
 def _is_equal(first: float, second: float) -> bool:
@@ -44,7 +71,7 @@ def check_totals_agree(first: Sequence[Output], second: Sequence[Output], names:
         raise Undecided(f"no output has a number in the field {min(absent)} -> check --id-field")
     if ours and compare_totals(first, second, names).verdict is Verdict.RIGHT:
         return
-    differing = {key[2] for key in ours.keys() & theirs if not _is_equal(ours[key][0], theirs[key][0])} - {""}
+    differing = {key[2] for key in ours.keys() & theirs if not _is_equal(ours[key][0], theirs[key][0])} - {VALUE}
     clock = (
         f"if {', '.join(sorted(differing))} is no total, name the totals with --id-field; else " if differing else ""
     )

@@ -12,6 +12,9 @@ from cluster.records.batch import parse_header
 from cluster.wire.messages.share_fetch import AcknowledgeType
 from testkit.proxy.calls import Call
 from testkit.proxy.rules import Fault
+from testkit.proxy.sink_relay import SinkFault
+from testkit.proxy.sink_requests import Effect, Request
+from testkit.verdict.sinks import error_name
 
 _LINES_MAX: Final = 12
 _EFFECTS: Final = {
@@ -19,7 +22,6 @@ _EFFECTS: Final = {
     "refuse": "refused",
     "lose-response": "response lost",
     "delay": "delayed",
-    "http-error": "status 503",
 }
 
 
@@ -86,9 +88,11 @@ class Traffic:
             self.progress += 1
             self.lines.append(f"{call.api} {details}" + (f"  [{_EFFECTS[fault.action]}]" if fault else ""))
 
-    def observe_sink(self, action: str) -> None:
+    def observe_sink(self, sink: str, request: Request, fault: SinkFault) -> None:
         """Note a request to a sink that a fault has hit."""
-        if (line := f"to the sink  [{_EFFECTS[action]}]") not in self.lines[-1:]:
+        what = "request" if request.effect is Effect.UNKNOWN else request.effect.name.lower()
+        effect = error_name(fault.error) if fault.error else _EFFECTS[fault.action]
+        if (line := f"{what} at {sink}{request.target and ': '}{request.target}  [{effect}]") not in self.lines[-1:]:
             self.lines.append(line)
 
     def _read(self, call: Call, fault: Fault | None) -> str:

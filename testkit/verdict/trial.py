@@ -6,7 +6,6 @@ import time
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import dataclass, field
-from enum import Enum
 from typing import Any, Final, NamedTuple, TypeVar
 
 from client import ConsumerRecord, Producer
@@ -16,9 +15,10 @@ from node.runtime.processes import describe_exit
 from testkit.proxy.calls import Call
 from testkit.proxy.rules import Fault
 from testkit.proxy.sink_relay import SinkFault
+from testkit.proxy.sink_requests import Request
 from testkit.verdict.causes import Evidence, Habit
 from testkit.verdict.fields import Output
-from testkit.verdict.findings import Undecided
+from testkit.verdict.findings import NotStarted, Undecided
 from testkit.verdict.program import Program
 from testkit.verdict.sinks import SinkUse
 from testkit.verdict.stage import INTERNAL_TOPIC, POLL_S, Stage
@@ -38,25 +38,19 @@ _GRACE_S: Final = 30.0
 TrialT = TypeVar("TrialT", bound="Trial")
 
 
-class Destination(Enum):
-    """The writes that the faults of a trial hit."""
-
-    TOPICS = ""
-    SINK = "at the sink"
-    #: The sink responds with an error status, instead of cutting the connection.
-    HTTP = "at the sink, with status 503"
-
-
 class Aim(NamedTuple):
-    """A destination, narrowed to one topic or widened by others."""
+    """The writes that the faults of a trial hit: those to some sinks, or else those to the output topics."""
 
-    destination: Destination
+    #: The variables of the sinks.
+    sinks: tuple[str, ...] = ()
     #: The only output topic to hit, if any.
     lone_topic: str = ""
     #: Topics that are hit as well, although the program writes them only after a failure.
     dead_letters: tuple[str, ...] = ()
     #: The positions of inputs that cause such a write, if those are known.
     inputs: tuple[int, ...] = ()
+    #: The sink responds with errors, instead of cutting the connection.
+    with_errors: bool = False
 
     @property
     def single_topics(self) -> tuple[str, ...]:
@@ -69,7 +63,8 @@ class Aim(NamedTuple):
         if self.lone_topic:
             return f"only in {self.lone_topic}"
         letters = f"also in {', '.join(self.dead_letters)}" if self.dead_letters else ""
-        return ", ".join(filter(None, (self.destination.value, letters)))
+        sinks = f"at {', '.join(self.sinks)}" if self.sinks else ""
+        return ", ".join(filter(None, (sinks, "with error responses" if self.with_errors else "", letters)))
 
 
 @dataclass
@@ -94,7 +89,12 @@ class Profile:
     needs_stop: bool = False
     #: An earlier scenario has shown a loss, which waiting did not repair.
     has_lost: bool = False
-    sink_use: SinkUse = field(default_factory=SinkUse)
+    #: The sinks that it uses for its work, by their variables.
+    sinks: dict[str, SinkUse] = field(default_factory=dict)
+
+    @property
+    def writes_somewhere(self) -> bool:
+        return bool(self.outputs) or any(each.has_writes for each in self.sinks.values())
 
 
 class Trial:
@@ -109,15 +109,17 @@ class Trial:
         self.profile = profile
         self.traffic = Traffic(self._is_ignored, stage.proxy.topic_names)
         self.evidence = Evidence()
-        self.aim = Aim(Destination.SINK if profile.sink_use.is_used and not profile.outputs else Destination.TOPICS)
-        #: Receives the requests to the sinks, from the first input on.
-        self.sink_use = SinkUse()
+        self.aim = Aim(() if profile.outputs else tuple(profile.sinks))
+        #: Whether the requests to the sinks go into the profile, from the first input on.
+        self.is_reference = False
         self.timeout_s = stage.plan.timeout_ms / 1000
         #: For each input partition, the offset after the last record that was fed.
         self.ends: dict[TopicPartition, int] = {}
         self.unfed = list(stage.records)
         #: Which fault did not happen, if any.
         self.unfired = ""
+        #: What this trial has not tested, although its fault has happened.
+        self.gaps: list[str] = []
         #: Why a pass may be chance, if it may. The scenario is then tried again.
         self.retry_reason = ""
         #: Why a missing record may still exist, if it may.
@@ -128,6 +130,10 @@ class Trial:
         self.kills_at_commit = False
         self.longest_pause_s = 0.0
         self._producer = producer
+        #: The partition and the offset of each input that was fed.
+        self._places: list[tuple[TopicPartition, int]] = []
+        #: The numbers of starts and of fed inputs when the faults ended.
+        self._counts_at_recovery = (0, 0)
         self._program: Program | None = None
         self._second_instance: Program | None = None
         self._active_at = time.monotonic()
@@ -155,14 +161,35 @@ class Trial:
             self.longest_pause_s = max(self.longest_pause_s, self.idle_s if was_reading else 0)
             self._active_at = time.monotonic()
 
-    def on_sink_request(self, data: bytes, fault: SinkFault | None) -> None:
-        if self.fed_count:
-            self.sink_use.observe(data)
-        # The rest of a request follows the bytes whose response is to be lost.
-        if fault or not any(each.fired and each.action == "lose-response" for each in self.stage.sink_relay.faults):
-            self.evidence.on_write(fault.action if fault else "")
+    def on_sink_request(self, sink: str, request: Request, fault: SinkFault | None) -> None:
+        sinks = self.profile.sinks
+        if self.is_reference and self.fed_count:
+            sinks.setdefault(sink, SinkUse(sink)).observe(request)
         if fault:
-            self.traffic.observe_sink(fault.action)
+            self.evidence.on_write(fault.action)
+            self.traffic.observe_sink(sink, request, fault)
+        elif request.is_write:
+            self.evidence.on_write("")
+            is_unusual = request.target and (sink not in sinks or request.target not in sinks[sink].targets)
+            if is_unusual and self.evidence.has_failed_write and self.is_reading:
+                self.loss_excuse = (
+                    f"the program may have parked them with {request.target} at {sink} -> let --check print those, too"
+                )
+
+    def end_faults(self) -> None:
+        """Remove all faults, so that the program can recover."""
+        self.clear_faults()
+        self.evidence.has_committed_during_faults = bool(self.traffic.commits or self.traffic.offered)
+        self._counts_at_recovery = len(self.traffic.starts), self.fed_count
+
+    def was_delivered_again(self, position: int) -> bool:
+        """Return whether a start after the faults has read an input that was fed during them."""
+        start_count, fed_count = self._counts_at_recovery
+        # Before its first start, the program has seen no input.
+        if position >= min(fed_count, len(self._places)) or start_count < 2:
+            return False
+        key, offset = self._places[position]
+        return any(each.lowest_fetch.get(key, offset + 1) <= offset for each in self.traffic.starts[start_count:])
 
     def mark_active(self) -> None:
         self._active_at = time.monotonic()
@@ -189,6 +216,11 @@ class Trial:
         """Whether the program has tried to commit all that was fed."""
         # Half a record less, against rounding.
         return self.has_offered((self.fed_count - 0.5) / len(self.stage.records))
+
+    @property
+    def is_done_with_input(self) -> bool:
+        """Whether the program has stored or given up all that was fed."""
+        return self.has_offered_all
 
     @property
     def is_write_held(self) -> bool:
@@ -245,10 +277,11 @@ class Trial:
         if self._program is not None:
             ending = describe_exit(self._program.exit_code or 0)
             self.traffic.lines.append(f"-- the program ended ({ending})")
+            self.evidence.on_exit()
             self._futile_starts = self._futile_starts + 1 if work == self._work_at_start else 0
             await self.kill()
             if self._futile_starts >= _FUTILE_STARTS_MAX:
-                raise Undecided(f"the program ended {_FUTILE_STARTS_MAX} times in a row without progress ({ending})")
+                raise NotStarted(f"the program ended {_FUTILE_STARTS_MAX} times in a row without progress ({ending})")
         self._work_at_start = work
         self._active_at = time.monotonic()
         self.traffic.starts.append(ProgramStart())
@@ -288,7 +321,7 @@ class Trial:
                 if apis
                 else "connected -> take its address from KAFKA_BOOTSTRAP_SERVERS, or pass its fixed --port"
             )
-            raise Undecided(f"after {self.timeout_s:g} s the program has not {problem}, or raise --timeout")
+            raise NotStarted(f"after {self.timeout_s:g} s the program has not {problem}, or raise --timeout")
         if self.traffic.share_groups:
             await wait_until(self._missing_start_offset, self.stage.plan.timeout_ms)
 
@@ -359,7 +392,9 @@ class Trial:
         records = self.next_records(share)
         del self.unfed[: len(records)]
         if records:
-            self.ends |= await send(self._producer, records)
+            places = await send(self._producer, records)
+            self._places += places
+            self.ends |= {key: offset + 1 for key, offset in places}
             self._active_at = time.monotonic()
 
     def add_fault(self, action: str, api: str, **fields: Any) -> Fault:
@@ -380,8 +415,8 @@ class Trial:
                 del active[fault.id]
 
 
-async def send(producer: Producer, records: Sequence[ConsumerRecord]) -> dict[TopicPartition, int]:
-    """Return the offset after the last record in each partition."""
+async def send(producer: Producer, records: Sequence[ConsumerRecord]) -> list[tuple[TopicPartition, int]]:
+    """Return the partition and the offset of each record."""
     deliveries = [
         await producer.send(
             each.topic,
@@ -393,7 +428,7 @@ async def send(producer: Producer, records: Sequence[ConsumerRecord]) -> dict[To
         )
         for each in records
     ]
-    return {TopicPartition(each.topic, each.partition): each.offset + 1 for each in [await sent for sent in deliveries]}
+    return [(TopicPartition(each.topic, each.partition), each.offset) for each in [await sent for sent in deliveries]]
 
 
 def new_trial(stage: Stage, profile: Profile) -> AbstractAsyncContextManager[Trial]:

@@ -1,5 +1,6 @@
 """`blumfeld run --chaos` judges programs that write to a database or an API, only produce, or work on a queue."""
 
+import asyncio
 import os
 import re
 import shlex
@@ -10,18 +11,23 @@ import tempfile
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import aclosing, contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+from urllib.parse import urlsplit
 
 import pytest
 
 from testkit.local.free_ports import free_ports
+from testkit.proxy.sink_relay import SinkFault, SinkRelay
+from testkit.proxy.sink_requests import Effect
 from tests.e2e.test_testing_page import run
+from tests.unit.testkit.proxy.test_postgresql import execute, message, prepare, query
 
 PROGRAM = f"python {shlex.quote(str(Path(__file__).with_name('services.py')))}"
 #: Debian keeps the server's programs out of PATH.
 INITDB = shutil.which("initdb") or max(Path("/usr/lib/postgresql").glob("*/bin/initdb"), default=None)
+needs_postgres = pytest.mark.skipif(not (INITDB and shutil.which("psql")), reason="needs PostgreSQL")
 DRIVER = """
 import sys
 from http.client import HTTPConnection, HTTPException
@@ -96,7 +102,42 @@ def both(*jobs):
             each.result()
 
 
-@pytest.mark.skipif(not (INITDB and shutil.which("psql")), reason="needs PostgreSQL")
+async def exchanges_with_errors(port, encode):
+    """Return the kinds of the responses to each statement, with the codes of errors and the transaction's status."""
+    async with aclosing(SinkRelay()) as relay:
+        reader, writer = await asyncio.open_connection("127.0.0.1", await relay.listen("127.0.0.1", port))
+
+        async def exchange(data):
+            writer.write(data)
+            seen = b""
+            while not seen[:-1].endswith(b"Z"):
+                kind, length = await reader.readexactly(1), int.from_bytes(await reader.readexactly(4))
+                body = await reader.readexactly(length - 4)
+                seen += kind + (body.partition(b"\0C")[2][:5] if kind == b"E" else body if kind == b"Z" else b"")
+            return seen.decode()
+
+        await exchange(message(b"", b"\0\3\0\0user\0shop\0database\0postgres\0\0"))
+        relay.faults.append(SinkFault("error", 1, lambda request: request.is_write, error="53100"))
+        relay.faults.append(SinkFault("error", 2, lambda request: request.effect is Effect.COMMIT, error="40001"))
+        work = ("begin", "insert into bills values (1)", "commit")
+        seen = [await exchange(encode(each)) for each in (*work * 3, "select * from bills")]
+        writer.close()
+        return seen
+
+
+@needs_postgres
+def test_an_error_leaves_a_connection_as_postgresql_would():
+    def extended(sql):
+        return prepare(b"", sql) + execute(b"") + message(b"S")
+
+    expected = ["CZT", "E53100ZE", "CZI", *["CZT", "CZT", "E40001ZI"] * 2]
+    with postgres() as url:
+        port = urlsplit(url).port
+        assert asyncio.run(exchanges_with_errors(port, query)) == [*expected, "TCZI"]
+        assert asyncio.run(exchanges_with_errors(port, extended)) == [f"12{each}" for each in (*expected, "CZI")]
+
+
+@needs_postgres
 def test_faults_reach_postgresql(tmp_path):
     psql = 'psql -XAtq "$DATABASE_URL" -c'
     commands = f"""--check '{psql} "select id from bills"' --reset '{psql} "delete from bills"'"""
@@ -104,7 +145,8 @@ def test_faults_reach_postgresql(tmp_path):
         # A write whose response is lost has been stored, so ignoring that error loses nothing.
         verdicts = {"writes-held": "right", "writes-refused": "lost", "ack-lost": "right"}
         printed = judge(tmp_path, f"--sink DATABASE_URL={url} {commands}", "postgres ignores-errors", verdicts, 11)
-    assert "likely    a failed write is ignored" in printed
+    assert "write at DATABASE_URL: bills  [error 40P01]" in printed
+    assert "likely    a failed write is ignored -> retry until the write succeeds" in printed
     assert "hunter2" not in printed
 
 
@@ -115,7 +157,7 @@ def test_an_ignored_status_a_frozen_instance_and_an_automatic_commit_are_found(t
         with api(tmp_path / "rows") as url:
             options = f"--sink API_URL={url} {rows}"
             verdicts = {"writes-refused": "lost", "ack-lost": "doubled"}
-            assert "(at the sink, with status 503)" in judge(tmp_path, options, "http ignores-status", verdicts, 11)
+            assert "(at API_URL, with error responses)" in judge(tmp_path, options, "http ignores-status", verdicts, 11)
             judge(tmp_path, f"{options} --two-instances --exactly-once", "http", {"frozen": "doubled"}, 12)
 
     slow = tmp_path_factory.mktemp("slow")

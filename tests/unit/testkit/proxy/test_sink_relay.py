@@ -1,7 +1,6 @@
 """The relay passes bytes to one address, and each fault does to them what its name says."""
 
 import asyncio
-import re
 import socket
 from contextlib import aclosing, asynccontextmanager
 
@@ -65,14 +64,29 @@ def test_a_refused_request_does_not_arrive_and_one_with_a_lost_response_does():
         async with relayed() as (relay, send, received):
             relay.faults[:] = [SinkFault("refuse")]
             assert await (await send(b"refused\n"))[0].read() == b""
-            relay.faults[:] = [SinkFault("http-error")]
+            relay.faults[:] = [SinkFault("error", error="503")]
             assert (await (await send(b"POST / HTTP/1.1\r\n\r\n"))[0].read()).startswith(b"HTTP/1.1 503 ")
-            relay.faults[:] = [SinkFault("lose-response", 1, re.compile(b"commit"))]
+            relay.faults[:] = [
+                SinkFault("lose-response", 1, lambda request: request.is_write),
+                SinkFault("refuse", sink="other"),
+            ]
             reader, writer = await send(b"begin\n")
             assert await reader.readline() == b"begin\n"
             writer.write(b"commit\n")
             assert await reader.read() == b""
             assert received == [b"begin\n", b"commit\n"]
+
+    asyncio.run(main())
+
+
+def test_a_response_is_lost_only_after_the_body_that_the_sink_has_asked_for():
+    async def main():
+        async with relayed() as (relay, send, received):
+            relay.faults[:] = [SinkFault("lose-response", 1)]
+            reader, writer = await send(b"HTTP/1.1 100 Continue\n")
+            assert await reader.readline() == received[0]
+            writer.write(b"body\n")
+            assert await reader.read() == b""
 
     asyncio.run(main())
 

@@ -6,22 +6,32 @@ from unittest.mock import AsyncMock, MagicMock
 import pytest
 
 from testkit.proxy.rules import Faults
+from testkit.proxy.sink_requests import read_request
 from testkit.verdict import scenarios
 from testkit.verdict.fields import Output
 from testkit.verdict.reference import Reference
-from testkit.verdict.scenarios import SCENARIOS, aims_of
+from testkit.verdict.scenarios import SCENARIOS, aims_of, missing_proof
+from testkit.verdict.sinks import SinkUse
 from testkit.verdict.tracing import Tracer
-from testkit.verdict.trial import Profile, Trial
+from testkit.verdict.trial import Aim, Profile, Trial
+
+POST, GET, TEXT, TLS = b"POST /bills HTTP/1.1\r\n", b"GET /rates HTTP/1.1\r\n", b"insert into bills", b"\x17\x03\x03"
 
 
-def aims(name, routes, dead_letters="", request=b""):
+def sinks_for(requests):
+    """Each request goes to a sink of its own: A, B and so on."""
+    uses = {name: SinkUse(name) for name in "ABC"[: len(requests)]}
+    for use, data in zip(uses.values(), requests, strict=True):
+        use.observe(read_request(data))
+    return uses
+
+
+def aims(name, routes, dead_letters="", *requests):
     """Each word in `routes` is an input, and each of its letters an output in the topic of that name."""
     inputs = [Output("in", None, b"order-%d" % n) for n, _ in enumerate(routes.split())]
     outputs = [each._replace(topic=t) for each, topics in zip(inputs, routes.split(), strict=True) for t in topics]
     outputs = [each for each in outputs if each.topic != "-"]
-    profile = Profile(outputs={each.topic for each in outputs})
-    if request:
-        profile.sink_use.observe(request)
+    profile = Profile(outputs={each.topic for each in outputs}, sinks=sinks_for(requests))
     plan = MagicMock(dead_letters=dict.fromkeys(dead_letters, ""), drive=None)
     reference = Reference(outputs, {}, len(inputs), tracer=Tracer(inputs, outputs, (), plan.dead_letters))
     return aims_of(SCENARIOS[name], profile, plan, reference)
@@ -45,9 +55,24 @@ def test_topics_fail_together_and_alone(routes, dead_letters, expected):
     assert places("writes-held", routes, dead_letters) == [""]
 
 
-def test_dead_letters_fail_together_with_the_sink():
-    assert places("writes-refused", "", "d", b"insert into bills") == ["at the sink", "at the sink, also in d"]
-    assert places("one-write-held", "", "d", b"insert into bills") == ["at the sink", "at the sink, also in d"]
+@pytest.mark.parametrize("name", ["writes-refused", "one-write-held"])
+def test_dead_letters_fail_together_with_the_sink(name):
+    assert places(name, "", "d", TEXT) == ["at A", "at A, also in d"]
+    assert places(name, "", "d", POST)[-1] == "at A, with error responses, also in d"
+
+
+@pytest.mark.parametrize("name", ["writes-held", "one-write-held", "writes-refused", "ack-lost"])
+def test_each_sink_fails_alone(name):
+    with_errors = ["at B, with error responses"] if name == "writes-refused" else []
+    assert sorted(places(name, "a a", "", TEXT, POST)) == ["", "at A", "at B", *with_errors]
+
+
+@pytest.mark.parametrize(
+    ("requests", "is_proven"),
+    [([POST], True), ([TEXT], True), ([GET, POST], True), ([GET], False), ([TLS], False), ([TLS, POST], False)],
+)
+def test_a_fault_at_a_sink_counts_only_if_it_can_be_seen_to_hit_the_work(requests, is_proven):
+    assert bool(missing_proof(Aim(("A",)), Profile(sinks=sinks_for(requests)))) != is_proven
 
 
 @pytest.mark.parametrize(

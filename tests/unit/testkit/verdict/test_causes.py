@@ -1,15 +1,17 @@
 """A cause is called likely only if the requests show it, and the report says what the brokers have logged."""
 
+import re
 from types import SimpleNamespace
 
 import pytest
 
 from cluster.records.record import build_batch
 from testkit.proxy.calls import Call
-from testkit.verdict.broker_warnings import BrokerWarnings
+from testkit.verdict.broker_warnings import BrokerWarnings, with_unsupported_request
 from testkit.verdict.causes import Evidence, Habit
 from testkit.verdict.findings import Finding, Verdict
 from testkit.verdict.report import Result, details
+from testkit.verdict.scenarios import SCENARIOS
 
 
 def produce(value, producer_id):
@@ -45,6 +47,7 @@ def test_two_batches_show_what_a_retry_has_done(producer_id, fault, second, verd
         (["hold"], Habit.EARLY_COMMIT),
         (["hold", ""], Habit.OVERTAKING_COMMIT),
         (["refuse"], Habit.IGNORED_ERROR),
+        (["error"], Habit.IGNORED_ERROR),
         (["refuse", ""], None),
     ],
 )
@@ -65,6 +68,44 @@ def test_a_later_request_can_disprove_a_habit(member_id, habit):
     assert habit_of(evidence, Verdict.DOUBLED) is Habit.OFFSETS_OUTSIDE
     evidence.on_request(Call("TxnOffsetCommit", None, body, (), [], set()), "")
     assert habit_of(evidence, Verdict.DOUBLED) is habit
+
+
+@pytest.mark.parametrize(("later_writes", "habit"), [([], Habit.COMMIT_AT_EXIT), (["error"], Habit.IGNORED_ERROR)])
+def test_a_program_that_ends_at_its_first_error_does_not_ignore_it(later_writes, habit):
+    evidence = Evidence()
+    for each in ("error", *later_writes):
+        evidence.on_write(each)
+        evidence.on_commit(is_write_held=False)
+    evidence.on_exit()
+    assert habit_of(evidence, Verdict.LOST) is habit
+
+
+@pytest.mark.parametrize("habit", [Habit.EARLY_COMMIT, Habit.OVERTAKING_COMMIT, Habit.IGNORED_ERROR])
+def test_a_habit_is_possible_only_after_the_requests_that_it_needs(habit):
+    evidence = Evidence()
+    assert not evidence.allows(habit, is_sink=True)
+    evidence.on_write("error")
+    evidence.has_committed_during_faults = True
+    assert evidence.allows(habit, is_sink=True)
+
+
+@pytest.mark.parametrize("habit", Habit)
+def test_no_cure_for_a_sink_is_about_a_producer(habit):
+    evidence = Evidence()
+    evidence.note(habit, "fact")
+    is_named = any(evidence.cause_of(each, is_sink=True) for each in (Verdict.LOST, Verdict.DOUBLED))
+    is_usual = any(habit in (each.if_lost, each.if_doubled) for each in SCENARIOS.values())
+    # These concern dead letters and transactions, which a program with a sink may also have.
+    if habit not in (Habit.UNAWAITED_WRITE, Habit.REPEATED_TRANSACTION):
+        is_shown = is_named or (is_usual and evidence.allows(habit, is_sink=True))
+        assert not (is_shown and re.search(r"flush|acks|idempotence|producer|delivery's", habit.text(is_sink=True)))
+
+
+def test_a_rejected_request_replaces_the_advice_for_a_start():
+    reason = "the program has not read orders/0 -> check --input"
+    assert with_unsupported_request(reason, ["a member has left"]) == reason
+    told = with_unsupported_request(reason, ["connection closed: CreateTopics version 1 is not supported"])
+    assert told.startswith("the program has not read orders/0, and its CreateTopics version 1 is not supported -> use")
 
 
 def test_a_habit_without_evidence_is_only_possible():

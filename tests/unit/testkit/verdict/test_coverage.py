@@ -2,12 +2,13 @@
 
 from types import SimpleNamespace
 
-from testkit.verdict.coverage import untested
+from testkit.verdict.coverage import untested, untested_at_sinks
 from testkit.verdict.fields import Output
 from testkit.verdict.findings import Finding, Verdict
 from testkit.verdict.reference import make_reference
 from testkit.verdict.report import Result
 from testkit.verdict.tracing import Tracer
+from tests.unit.testkit.verdict.test_aims import POST, TEXT, TLS, sinks_for
 
 
 def lines(hit_topics=("bills",), **options):
@@ -29,6 +30,16 @@ def test_each_gap_is_named_with_the_option_that_closes_it():
         "the field at of bills",
     ]
     assert lines(sinks=[1], exactly_once=True, every_input=True) == ["the scenarios b, c", "the field at of bills"]
+
+
+def test_the_faults_that_a_sink_cannot_get_are_named():
+    plan = SimpleNamespace(sinks=[SimpleNamespace(variable=each) for each in "ABCD"])
+    assert [each.partition(",")[0] for each in untested_at_sinks(plan, sinks_for([POST, TEXT, TLS]))] == [
+        "error responses from B",
+        "whether a fault at C has hit a write",
+        "error responses from C",
+        "any fault at D",
+    ]
 
 
 def test_an_output_that_no_fault_has_hit_is_named():

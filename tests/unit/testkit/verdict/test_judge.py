@@ -171,11 +171,38 @@ def test_runs_that_cannot_be_compared_give_no_reference(second, id_fields, advic
         make_reference(bills(ALL), bills(second), 10, id_fields)
 
 
-@pytest.mark.parametrize("encode", [lambda n: n.to_bytes(8), lambda n: b"%d" % n, lambda n: b'{"sum": %d}' % n])
+@pytest.mark.parametrize(
+    "encode",
+    [
+        lambda n: n.to_bytes(8),
+        lambda n: b"%d" % n,
+        *(form.__mod__ for form in (b'{"sum": %d}', b'"%d"', b'{"id": 3, "sum": "%d"}', b'{"id": 3, "sum": "%d.50"}')),
+    ],
+)
 @pytest.mark.parametrize(("last", "verdict"), [(49, "lost"), (50, "right"), (51, "doubled")])
 def test_only_the_last_total_counts(encode, last, verdict):
     first, second, third = ([Output("t", b"k", encode(n)) for n in run] for run in ([50], [2, 50], [7, last]))
     assert compare(make_reference(first, second, 50, totals=True), third).verdict == verdict
+
+
+@pytest.mark.parametrize(
+    "changed", [{"sum": "49 EUR"}, {"sum": None}, {"sum": ["50 EUR"]}, {"sum": "50 EUR", "b": ""}, {}]
+)
+@pytest.mark.parametrize("id_fields", [[], ["id"]])
+def test_no_field_beside_a_total_is_left_out_silently(changed, id_fields):
+    first, second = (bills([7], sum="50 EUR", at=at) for at in ("noon", "night"))
+    reference = make_reference(first, second, 9, id_fields, totals=True)
+    assert reference.left_out == ("at",)
+    assert compare(reference, bills([7], sum="50 EUR", at="dawn")).verdict == "right"
+    assert compare(reference, bills([7], **changed)).verdict == "undecided"
+    assert compare(reference, bills([8], **changed)).verdict == "doubled"
+    ignoring = make_reference(first, second, 9, id_fields, totals=True, ignored_fields=["sum"])
+    assert (ignoring.left_out, compare(ignoring, bills([7], sum="49 EUR")).verdict) == (("at", "sum"), "right")
+
+
+def test_a_key_and_a_header_that_are_not_compared_are_named():
+    first, second = ([Output("t", key, b"%d" % n, (("sum", b"1"),)) for n in ALL] for key in (b"a", b"b"))
+    assert make_reference(first, second, 10).uncompared_fields("t") == ["@header.sum", "@key"]
 
 
 def test_input_that_is_left_is_no_loss_and_a_fault_that_did_not_fire_is_no_pass():

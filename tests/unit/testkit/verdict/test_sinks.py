@@ -2,7 +2,10 @@
 
 import pytest
 
+from testkit.proxy.postgresql import Session
+from testkit.proxy.sink_requests import read_request
 from testkit.verdict.sinks import SinkUse, parse_sink
+from tests.unit.testkit.proxy.test_postgresql import STARTUP, query
 
 
 @pytest.mark.parametrize(
@@ -36,16 +39,61 @@ def test_an_address_without_one_host_and_port_is_refused_and_not_repeated(text):
     assert "secret" not in str(raised.value)
 
 
+def use_of(requests):
+    use = SinkUse("URL")
+    for each in requests:
+        use.observe(each)
+    return use
+
+
+def sql(*statements):
+    return list(Session().requests(STARTUP + b"".join(map(query, statements))))
+
+
+def redis(*words):
+    return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(each), each) for each in words)
+
+
 @pytest.mark.parametrize(
     "requests",
     [
-        [b"Q\0\0\0\x0aBEGIN ISOLATION LEVEL READ COMMITTED\0", b"P insert into bills", b"Q\0\0\0\x0bCOMMIT\0"],
-        [b"P select 1", b"P INSERT INTO bills"],
-        [b"GET /commit HTTP/1.1\r\n", b"POST /bills HTTP/1.1\r\n"],
+        sql("begin", "select 1", "commit", "begin isolation level read committed", "insert into bills", "commit"),
+        sql("select 1", "insert into bills"),
+        [*map(read_request, (b"GET /commit HTTP/1.1\r\n", b"POST /bills HTTP/1.1\r\n"))],
+        [*map(read_request, (redis(b"GET", b"insert it"), redis(b"set", b"a", b"1", b"NX")))],
+        [*map(read_request, (redis(b"MULTI"), redis(b"INCR", b"a"), redis(b"EXEC")))],
+        [*map(read_request, (b"\x16insert into bills values (?)", b"\x03insert into bills values (1)"))],
+        [*map(read_request, (b"\x02find\0bills", b"\x02insert\0bills"))],
     ],
 )
 def test_the_last_step_of_a_write_is_found(requests):
-    use = SinkUse()
-    for each in requests:
-        use.observe(each)
-    assert [each for each in requests if use.write_pattern.search(each)] == requests[-1:]
+    assert list(filter(use_of(requests).is_last_step, requests)) == requests[-1:]
+
+
+def hits(steps, requests):
+    return {step.name: [at for at, each in enumerate(requests) if step.fault.matches("URL", each)] for step in steps}
+
+
+def test_each_write_of_the_work_gets_an_error_that_no_earlier_one_hides():
+    work = ("begin", "select 1", "insert into bills", "update totals set n = 1", "commit")
+    requests = sql(*work, "insert into parked")[1:]
+    assert hits(use_of(sql(*work, *work)).errors(), requests) == {
+        "error 40P01": [2, 3, 4, 5],
+        "error 40001 at a commit": [4],
+        "error 53100 only for bills": [2, 5],
+        "error 53100 only for totals": [3, 5],
+        "error 53100": [2, 3, 4, 5],
+    }
+
+
+def test_ids_in_a_path_are_no_targets_and_a_body_gets_no_status():
+    requests = [read_request(b"PUT /v1/bills/%s?a=b HTTP/1.1\r\n" % each) for each in (b"1", b"a-2", b"ann", b"bob")]
+    steps = use_of(requests).errors()
+    assert hits(steps, [requests[0], read_request(b"commit")]) == {f"status {each}": [0] for each in (429, 500, 503)}
+
+
+def test_a_sink_without_writes_gets_the_faults_at_its_other_requests():
+    lookups = sql("select 1")
+    assert hits(use_of(lookups).errors(), lookups) == {"error 40P01": [1], "error 53100": [1]}
+    encrypted = [read_request(b"\x17\x03\x03")]
+    assert hits(use_of(encrypted).cuts(), encrypted) == {"an outage": [0]}
