@@ -201,6 +201,8 @@ async def _writes_refused(trial: Trial) -> None:
         trial.add_fault("refuse", "Produce", topic=topic, error=_REFUSAL)
     if aim.sinks:
         use = trial.profile.sinks[aim.sinks[0]]
+        if aim.with_errors and not aim.dead_letters and (single := use.single_error(len(trial.stage.records))):
+            await _fail_inside_a_batch(trial, single)
         steps = use.errors() if aim.with_errors else use.cuts()
         await _fail_in_turn(trial, steps[-1:] if aim.dead_letters else steps)
         return
@@ -210,18 +212,41 @@ async def _writes_refused(trial: Trial) -> None:
     await trial.until(lambda: not aim.single_topics and trial.has_offered(0), _refusal_s(trial))
 
 
+async def _fail_inside_a_batch(trial: Trial, step: Step) -> None:
+    """Fail one write after others. Its rollback also undoes those, and later successes can hide its error."""
+    wait_s = trial.profile.pause_s + trial.profile.linger_s + _PATIENCE_S
+    trial.add_sink_fault(step.fault)
+    await trial.feed(max(_PART / 2, _FEW / len(trial.stage.records)))
+    await trial.until(lambda: trial.is_done_with_input or trial.idle_s > wait_s, trial.timeout_s / 2)
+    trial.clear_faults(step.fault)
+    if not step.fault.fired:
+        _note_missed(trial, [step])
+    elif trial.is_running and not trial.is_done_with_input:
+        # A program that has stopped its work would meet no further error.
+        await trial.stop()
+    if not trial.is_running:
+        await trial.start()
+        await trial.until(lambda: trial.is_done_with_input, wait_s)
+
+
+def _note_missed(trial: Trial, steps: Sequence[Step]) -> None:
+    if missed := [each.name for each in steps if not each.fault.fired]:
+        trial.gaps.append(f"{', '.join(missed)}, as the program sent no such request in time")
+
+
 async def _fail_in_turn(trial: Trial, steps: Sequence[Step]) -> None:
     """Give a sink each fault briefly, and the last one until the program gives up or the time is over.
 
     The faults follow each other without a pause, so a program that keeps trying uses up its attempts.
     """
     first, last = steps[0].fault, steps[-1].fault
+    earlier_count = trial.fed_count
     trial.add_sink_fault(first)
     # With a single record in work, all attempts are for that record.
     await _feed_until_fired(trial, lambda: first.fired, "write", 0 if trial.aim.with_errors else _PART)
     if trial.unfired:
         return
-    share = min(_PART, max(_FEW, trial.fed_count) / len(trial.stage.records))
+    share = min(_PART, max(_FEW, trial.fed_count - earlier_count) / len(trial.stage.records))
     began = time.monotonic()
     for earlier, step in pairwise(steps):
         await trial.until(lambda: trial.is_done_with_input, trial.stage.plan.hold_ms / 1000 * _BRIEF)
@@ -229,8 +254,7 @@ async def _fail_in_turn(trial: Trial, steps: Sequence[Step]) -> None:
         if await _hit_next_attempt(trial, step.fault, share):
             began = time.monotonic()
     await _await_giving_up(trial, last, began)
-    if missed := [each.name for each in steps if not each.fault.fired]:
-        trial.gaps.append(f"{', '.join(missed)}, as the program sent no such request in time")
+    _note_missed(trial, steps)
 
 
 async def _hit_next_attempt(trial: Trial, fault: SinkFault, share: float) -> bool:
@@ -267,7 +291,7 @@ async def _await_giving_up(trial: Trial, fault: SinkFault, began: float) -> None
     await trial.until(lambda: trial.is_done_with_input or is_over(), 2 * limit_s)
     if trial.is_running and not trial.is_done_with_input:
         seconds = time.monotonic() - began
-        trial.gaps.append(f"failures for more than {seconds:.0f} s, as the program was still trying -> raise --hold")
+        trial.gaps.append(f"failures for more than {seconds:.0f} s, as the program was not done -> raise --hold")
 
 
 async def _ack_lost(trial: Trial) -> None:

@@ -1,5 +1,6 @@
 """The addresses of a program's databases and APIs, and what their traffic shows. No I/O."""
 
+import itertools
 import re
 from collections import Counter
 from collections.abc import Callable, Mapping
@@ -132,6 +133,16 @@ class SinkUse:
         if len(targets) > 1:
             steps += [step(lasting, f" only for {name}", partial(self._spares_others, name)) for name in targets]
         return [*steps, step(lasting)]
+
+    def single_error(self, input_count: int) -> Step | None:
+        """Return an error for only the third write to the most used target, if the inputs have writes of their own."""
+        target, times = max(self.targets.items(), key=lambda each: each[1], default=("", 0))
+        if times < input_count:
+            return None
+        error = _ERRORS[self.protocol][-1]
+        numbers = itertools.count(1)
+        fault = SinkFault("error", 1, lambda each: each.target == target and next(numbers) == 3, self.variable, error)
+        return Step(f"{error_name(error)} between writes that succeed", fault)
 
     def _spares_others(self, target: str, request: Request) -> bool:
         """Select the writes to `target`, and to places where the program may park a record after the error."""

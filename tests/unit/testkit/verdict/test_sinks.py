@@ -86,6 +86,12 @@ def test_each_write_of_the_work_gets_an_error_that_no_earlier_one_hides():
     }
 
 
+def test_a_single_error_hits_the_middle_of_a_batch_unless_the_batch_is_one_write():
+    requests = sql("begin", *["insert into bills"] * 5, "commit")[1:]
+    assert hits([use_of(requests).single_error(5)], requests) == {"error 53100 between writes that succeed": [3]}
+    assert use_of(requests).single_error(50) is None
+
+
 def test_ids_in_a_path_are_no_targets_and_a_body_gets_no_status():
     requests = [read_request(b"PUT /v1/bills/%s?a=b HTTP/1.1\r\n" % each) for each in (b"1", b"a-2", b"ann", b"bob")]
     steps = use_of(requests).errors()
