@@ -47,5 +47,7 @@ def _print(checks: Sequence[AccessCheck], style: str) -> None:
             verdict = "now allowed" if each.reason.is_allowed else verdict
             history = f" ({count(each.denials, 'denial')}, the last at {last:%Y-%m-%d %H:%M:%S} UTC)"
         echo(one_line(f"{verdict}  {access.access_text(each.access)}{history}, because {access.reason_text(each)}"))
+        if left_out := access.left_out_text(each):
+            echo(f"  {one_line(left_out)} -> add --host")
         for cure in access.cures(each):
             echo(f"  -> {one_line(cure)}")

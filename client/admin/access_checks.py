@@ -9,7 +9,7 @@ from client.errors import failure
 from client.network.retry import Deadline
 from cluster.errors import ErrorCode, KafkaError
 from cluster.security.acls import Access, AccessReason, Acl, AclOperation, AclResourceType, PatternType, Permission
-from cluster.wire.messages.access_checks import AccessCheckResult, AccessQuestion, CheckedAccess
+from cluster.wire.messages.access_checks import AccessCheckResult, AccessQuestion, CheckedAccess, DecidingEntry
 from cluster.wire.messages.acls import DescribeAclsRequest
 
 _SUBJECT: Final = "access checks"
@@ -26,6 +26,8 @@ class AccessCheck:
     #: For a recent denial, how often the broker has denied the access, and when it last did.
     denials: int = 0
     last_denied_ms: int | None = None
+    #: For an access without a host, up to ten entries that may decide otherwise for clients at some hosts.
+    host_entries: tuple[Acl, ...] = ()
 
 
 class AccessChecksAdmin(AdminCalls):
@@ -73,9 +75,10 @@ class AccessChecksAdmin(AdminCalls):
 
 def _check(result: AccessCheckResult) -> AccessCheck:
     asked, kind = result.access, AclResourceType(result.access.resource_type)
-    entries = tuple(
-        Acl(
-            resource_type=kind,
+
+    def entry(each: DecidingEntry) -> Acl:
+        return Acl(
+            resource_type=AclResourceType(each.resource_type or kind),
             resource_name=each.resource_name,
             pattern_type=PatternType(each.pattern_type),
             principal=each.principal,
@@ -83,12 +86,12 @@ def _check(result: AccessCheckResult) -> AccessCheck:
             operation=AclOperation(each.operation),
             permission=Permission(each.permission_type),
         )
-        for each in result.entries
-    )
+
     return AccessCheck(
         access=Access(asked.principal, asked.host, AclOperation(asked.operation), kind, asked.resource_name),
         reason=AccessReason(result.reason),
-        entries=entries,
+        entries=tuple(map(entry, result.entries)),
+        host_entries=tuple(map(entry, result.host_entries)),
         denials=result.denials,
         last_denied_ms=result.last_denied_ms if result.denials else None,
     )

@@ -76,12 +76,15 @@ def test_the_commands_that_the_denials_name_let_a_producer_write(tmp_path):
             if not subprocess.run([*COMMAND, "produce", "orders", *alice], input=b"one", check=False).returncode:
                 break
             for denial in json.loads(blumfeld("acl", "denials", "--format", "json", *here).stdout):
+                # The denial of a producer id has no topic, and names the check that has the cure.
+                if check := denial["why"].partition(" is enough: ")[2].replace("TOPIC", "orders"):
+                    checked = blumfeld(*shlex.split(check)[1:], "--format", "json", *here, check=False)
+                    denial = json.loads(checked.stdout)[0]
                 for cure in denial["cures"]:
                     blumfeld(*shlex.split(cure)[1:], *here)
+        assert "idempotent" not in blumfeld("acl", "list", *here).stdout.lower()
         assert blumfeld("consume", "orders", "--from", "beginning", "-e", *here).stdout == "one\n"
-        assert (
-            "now allowed  User:alice from 127.0.0.1: write on topic orders" in blumfeld("acl", "denials", *here).stdout
-        )
+        assert "now allowed  User:alice from 127.0.0.1: idempotent-write" in blumfeld("acl", "denials", *here).stdout
         assert blumfeld("acl", "denials", *alice, check=False).returncode == 4
     finally:
         blumfeld("down", *here)

@@ -107,6 +107,7 @@ def _check_view(found: AccessCheck) -> dict[str, Any]:
     return access.as_json(found) | {
         "access": one_line(access.access_text(found.access)),
         "why": one_line(access.reason_text(found)),
+        "left_out": one_line(access.left_out_text(found)),
         "cures": list(map(one_line, access.cures(found))),
         "entries": list(map(access.entry_as_json, access.curing_entries(found))),
     }

@@ -29,6 +29,8 @@ _REASONS: Final = {
     AccessReason.RESOURCE_WITHOUT_ENTRIES: "no entry names the resource, and allow.everyone.if.no.acl.found is true",
     AccessReason.NO_ALLOW_ENTRY: "no entry allows that",
 }
+#: For these, a right on either of the two is enough.
+_ON_TOPIC_OR_CLUSTER: Final = (AclOperation.CREATE, AclOperation.IDEMPOTENT_WRITE)
 
 
 def merge_denials(checks: Iterable[AccessCheck]) -> list[AccessCheck]:
@@ -46,12 +48,30 @@ def access_text(access: Access) -> str:
 
 
 def reason_text(check: AccessCheck) -> str:
-    return _REASONS.get(check.reason) or "; ".join(map(_entry_text, check.entries))
+    text = _REASONS.get(check.reason) or "; ".join(map(_entry_text, check.entries))
+    if check.reason is AccessReason.RESOURCE_WITHOUT_ENTRIES and check.access.operation in _ON_TOPIC_OR_CLUSTER:
+        text = "the topic or the cluster has no entry, and allow.everyone.if.no.acl.found is true"
+    if _needs_only_a_topic(check):
+        command = _command("check", check.access.principal, "--operation", "write", "--topic", "TOPIC")
+        text += f", and the user may write to no topic -> write on the producer's topic is enough: {command}"
+    return text
+
+
+def left_out_text(check: AccessCheck) -> str:
+    """Name the entries that a check without a host has left out, if they matter."""
+    entries = "; ".join(map(_entry_text, check.host_entries))
+    return entries and f"the answer may depend on the client's address, as {entries}"
+
+
+def _needs_only_a_topic(check: AccessCheck) -> bool:
+    return check.access.operation is AclOperation.IDEMPOTENT_WRITE and not check.reason.is_allowed
 
 
 def curing_entries(check: AccessCheck) -> list[Acl]:
     """Return the deny entries to remove, or else the allow entry to add. The second may be needed after the first."""
     access = check.access
+    if _needs_only_a_topic(check):
+        return []
     if check.reason is AccessReason.DENY_ENTRY:
         return list(check.entries)
     # A client chooses its names, and in an entry this one would mean all users or all resources.
@@ -96,6 +116,7 @@ def as_json(check: AccessCheck) -> dict[str, Any]:
         "is_allowed": check.reason.is_allowed,
         "reason": check.reason.name,
         "why": reason_text(check),
+        "left_out": left_out_text(check),
         "cures": cures(check),
         "denials": check.denials,
         "last_denied_ms": check.last_denied_ms,

@@ -3,8 +3,9 @@
 from typing import Final
 
 from broker.api.guards.access import AccessControl
+from broker.security.explanations import entries_for_hosts
 from cluster.errors import ErrorCode
-from cluster.security.acls import OPERATIONS, Access, AclOperation, AclResourceType
+from cluster.security.acls import OPERATIONS, Access, AccessReason, Acl, AclOperation, AclResourceType
 from cluster.tasks.steps import Steps
 from cluster.wire.messages.access_checks import (
     AccessAnswer,
@@ -32,23 +33,34 @@ def check_accesses(control: AccessControl, question: AccessQuestion) -> Steps[De
     checks = []
     for access, denials, last_ms in due:
         reason, acls = yield from control.explain(access)
-        entries = [
-            DecidingEntry(
-                resource_name=acl.resource_name,
-                pattern_type=acl.pattern_type,
-                principal=acl.principal,
-                host=acl.host,
-                operation=acl.operation,
-                permission_type=acl.permission,
-            )
-            for acl in acls
-        ]
-        checked = CheckedAccess(**access._asdict())
+        is_open = not access.host and reason is not AccessReason.SUPER_USER
+        left_out = yield from entries_for_hosts(
+            access, control.image.acls if is_open else (), is_allowed=reason.is_allowed
+        )
         checks.append(
-            AccessCheckResult(access=checked, reason=reason, entries=entries, denials=denials, last_denied_ms=last_ms)
+            AccessCheckResult(
+                access=CheckedAccess(**access._asdict()),
+                reason=reason,
+                entries=list(map(_entry, acls)),
+                denials=denials,
+                last_denied_ms=last_ms,
+                host_entries=list(map(_entry, left_out)),
+            )
         )
         yield
     return DescribeAclsResponse(access_answer=AccessAnswer(checks=checks))
+
+
+def _entry(acl: Acl) -> DecidingEntry:
+    return DecidingEntry(
+        resource_name=acl.resource_name,
+        pattern_type=acl.pattern_type,
+        principal=acl.principal,
+        host=acl.host,
+        operation=acl.operation,
+        permission_type=acl.permission,
+        resource_type=acl.resource_type,
+    )
 
 
 def _invalid(message: str) -> DescribeAclsResponse:

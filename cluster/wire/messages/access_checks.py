@@ -33,6 +33,8 @@ class AccessCheckResult(Struct):
     #: 0 and -1 for an access of the question.
     denials: int64 = field("0+")
     last_denied_ms: int64 = field("0+", default=-1)
+    #: For an access without a host, the entries that may decide otherwise for some hosts.
+    host_entries: Array[DecidingEntry] = field("2+", tag=0)
 
 
 class DecidingEntry(Struct):
@@ -42,3 +44,5 @@ class DecidingEntry(Struct):
     host: str = field("0+")
     operation: int8 = field("0+")
     permission_type: int8 = field("0+")
+    #: 0 from a broker of 0.8.0, whose entries all have the type of the access.
+    resource_type: int8 = field("2+", tag=0)

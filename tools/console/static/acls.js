@@ -133,6 +133,7 @@ export function aclsTab({ show, guard, signal }) {
         "p",
         verdict(each.is_allowed, each.is_allowed ? "allowed" : "denied"),
         ` ${each.access}, because ${each.why}`,
+        each.left_out && h("span.muted", `. ${format.sentence(each.left_out)}`),
         each.cures.map((cure) => h("code.command.muted", cure)),
       );
     dialog(

@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from broker.security import recent_denials
-from broker.security.authorizer import AccessRules, Authorizer
+from broker.security.authorizer import CLUSTER, AccessRules, Authorizer
 from broker.security.explanations import explain
 from broker.security.recent_denials import RecentDenials
 from cli.acl import command, run
@@ -31,7 +31,8 @@ def checked(access, acls, rules):
     authorizer = Authorizer(acls, rules)
     reason, entries = result_of(explain(access, authorizer, acls))
     subject = authorizer.subject(access.principal, access.host)
-    assert reason.is_allowed == subject.may(access.operation, (TOPIC, access.resource_name))
+    may_create_any = access.operation is AclOperation.CREATE and subject.may(AclOperation.CREATE, CLUSTER)
+    assert reason.is_allowed == (may_create_any or subject.may(access.operation, (TOPIC, access.resource_name)))
     assert bool(entries) == (reason in (AccessReason.ALLOW_ENTRY, AccessReason.DENY_ENTRY))
     return AccessCheck(access=access, reason=reason, entries=tuple(entries))
 
