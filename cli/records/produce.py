@@ -3,11 +3,12 @@
 from typing import IO
 
 import click
+from click.core import ParameterSource
 
 from cli import failures
 from cli.options import HELP_OPTIONS, parse_assignments, target_options
 from cli.schema.options import registry_options
-from tools.files.formats import FORMATS, FORMATS_OF, format_of
+from tools.files.formats import FORMATS, FORMATS_OF, HEAD_BYTES, format_of
 from tools.registry_target import RegistryTarget
 
 
@@ -30,8 +31,8 @@ def _check_encoding(ctx: click.Context, param: click.Parameter, value: str | Non
     "style",
     type=click.Choice(FORMATS),
     help="json: whole records, as consume --json or kcat -J prints them. json-values: the values in JSON Lines or a "
-    "JSON array. csv: each row becomes a JSON object.  [default: csv for a --file *.csv or *.tsv, json-values for "
-    "*.json, else lines]",
+    "JSON array. csv: each row becomes a JSON object.  [default: json for a --file that is an export, csv for *.csv or "
+    "*.tsv, json-values for *.json, else lines]",
 )
 @click.option("--array", metavar="PATH", help='json, json-values: read the array at this path, as in {"data": [...]}.')
 @click.option("--keep-partitions", is_flag=True, help="json: send each record to the partition that it names.")
@@ -142,12 +143,20 @@ def produce(
       blumfeld produce bills --file bills.txt --transactional-id billing-1         all of the file, or nothing
     """
     from cli.records import run_produce
+    from cli.records.standard_input import head_of
     from tools.files.documents import CsvSplitter, JsonSplitter
     from tools.files.input_records import record_converter
+    from tools.files.line_doubts import LineDoubts
 
     given = [name for name in FORMATS_OF if click.get_current_context().params[name]]
-    if style is None and (style := format_of(str(getattr(source, "name", "")), given)) != "lines" and not quiet:
-        click.echo(f"reading the file as --format {style}", err=True)
+    doubts = None
+    if style is None:
+        is_file = click.get_current_context().get_parameter_source("source") is not ParameterSource.DEFAULT
+        file_name = str(getattr(source, "name", ""))
+        style = format_of(file_name, given, head_of(source, HEAD_BYTES) if is_file else b"")
+        doubts = LineDoubts(file_name if is_file else None, has_keys=key_separator is not None)
+        if style != "lines" and not quiet:
+            click.echo(f"reading the file as --format {style}", err=True)
     for name in given:
         if style not in FORMATS_OF[name]:
             raise click.UsageError(f"--{name.replace('_', '-')} is for --format {' or '.join(FORMATS_OF[name])}")
@@ -201,7 +210,7 @@ def produce(
             ),
             encoding=encoding,
         )
-    record_input = run_produce.Input(source=source, documents=documents, records_per_second=rate)
+    record_input = run_produce.Input(source=source, documents=documents, records_per_second=rate, doubts=doubts)
     failures.run(
         run_produce.produce(
             registry.target,

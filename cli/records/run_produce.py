@@ -24,6 +24,8 @@ from cluster.host.clock import SystemClock
 from tools.files.documents import BadLine, CsvSplitter, Document, JsonSplitter
 from tools.files.formats import ESCAPED_SIZE_FACTOR
 from tools.files.input_records import InputRecord, read_records
+from tools.files.line_doubts import LineDoubts
+from tools.files.packed import PackedInput
 
 _PROGRESS_INTERVAL_MS: Final = 500
 _CHECK_INTERVAL_S: Final = 0.5
@@ -140,6 +142,11 @@ class Input:
     tee: IO[bytes] | None = None
     documents: DocumentFormat | None = None
     records_per_second: float | None = None
+    #: Set if no option has chosen lines as the format.
+    doubts: LineDoubts | None = None
+
+    def warnings(self) -> list[str]:
+        return self.documents.splitter.warnings() if self.documents else self.doubts.notes() if self.doubts else []
 
     def records(self, line_format: LineFormat, size_bytes_max: int) -> AsyncIterator[Iterable[InputRecord]]:
         """Yield the records as they arrive. Each group must be read before the next. Raises BadLine and OSError."""
@@ -151,15 +158,21 @@ class Input:
         number = 1
         try:
             async for lines in self.batches(size_bytes_max):
+                if self.doubts is not None:
+                    self.doubts.add(number, lines, line_format.should_skip)
                 yield line_format.records(lines, number)
                 number += len(lines)
+        except PackedInput as error:
+            raise CommandFailed(f"{error}; --format lines sends the bytes as they are") from None
         except ValueError as error:
             raise BadLine(number, f"{error}; records are limited by max.request.size") from None
 
     async def batches(self, size_bytes_max: int) -> AsyncIterator[list[bytes]]:
         """Yield lists of raw records. Raises ValueError for an oversized record, and OSError."""
         if not self.files:
-            async for lines in read_lines(self.source, size_bytes_max, self.delimiter, exact=self.exact):
+            async for lines in read_lines(
+                self.source, size_bytes_max, self.delimiter, exact=self.exact, refuses_packed=self.doubts is not None
+            ):
                 yield lines
         for name in self.files:
             yield [_read_file(name, size_bytes_max)]
@@ -397,7 +410,7 @@ async def _send_all(
             progress.report()
             if producer.counters.first_error is not None:
                 return
-        for warning in given_input.documents.splitter.warnings() if given_input.documents else ():
+        for warning in given_input.warnings():
             progress.warn(f"warning: {warning}")
         await committer.end()
     except BadLine as error:

@@ -7,17 +7,29 @@ reads at most a few chunks ahead.
 import asyncio
 import codecs
 import os
+import stat
 import threading
 from collections.abc import AsyncIterator
 from contextlib import suppress
 from typing import IO, Final
 
 from cluster.former_names import add_former_names
+from tools.files.packed import PackedCheck
 from tools.files.text import LineSplitter, Utf8Converter
 
 _CHUNK_SIZE: Final = 256 * 1024
 _CHUNKS_AHEAD: Final = 4
 _PAUSE_S: Final = 0.5
+
+
+def head_of(source: IO[bytes], size_bytes: int) -> bytes:
+    """Return the beginning of a regular file, which stays unread, or nothing for other input."""
+    with suppress(OSError):
+        if stat.S_ISREG(os.fstat(descriptor := source.fileno()).st_mode):
+            head = os.read(descriptor, size_bytes)
+            os.lseek(descriptor, -len(head), os.SEEK_CUR)
+            return head
+    return b""
 
 
 async def read_chunks(source: IO[bytes]) -> AsyncIterator[bytes]:
@@ -54,15 +66,21 @@ async def read_chunks(source: IO[bytes]) -> AsyncIterator[bytes]:
 
 
 async def read_lines(
-    source: IO[bytes], line_size_max: int, delimiter: bytes = b"\n", *, exact: bool = False
+    source: IO[bytes],
+    line_size_max: int,
+    delimiter: bytes = b"\n",
+    *,
+    exact: bool = False,
+    refuses_packed: bool = False,
 ) -> AsyncIterator[list[bytes]]:
     """Yield lists of lines without their delimiters, as they arrive. The last line need not end with a delimiter.
 
     Unless `exact` is set, a byte-order mark and trailing carriage returns are removed and UTF-16 is converted to UTF-8.
-    Raises ValueError for a line longer than `line_size_max` bytes, and OSError.
+    Raises ValueError for a line longer than `line_size_max` bytes, PackedInput if `refuses_packed`, and OSError.
     """
     splitter = LineSplitter(delimiter, exact=exact)
-    async for chunk in read_chunks(source) if exact else _as_utf8(read_chunks(source)):
+    chunks = _converted(read_chunks(source), PackedCheck()) if refuses_packed else read_chunks(source)
+    async for chunk in chunks if exact else _converted(chunks, Utf8Converter()):
         if lines := splitter.feed(chunk, is_last=False):
             yield lines
         if len(splitter.rest) > line_size_max:
@@ -75,7 +93,8 @@ async def read_text(source: IO[bytes], encoding: str | None) -> AsyncIterator[st
     """Yield pieces of text, with undecodable bytes as surrogates. Raises ValueError and OSError."""
     decoder = codecs.getincrementaldecoder(encoding or "utf-8")("surrogateescape")
     mark = "\ufeff"
-    async for chunk in read_chunks(source) if encoding else _as_utf8(read_chunks(source)):
+    chunks = _converted(read_chunks(source), PackedCheck())
+    async for chunk in chunks if encoding else _converted(chunks, Utf8Converter()):
         if text := decoder.decode(chunk):
             yield text.removeprefix(mark)
             mark = ""
@@ -97,9 +116,8 @@ async def with_pauses(pieces: AsyncIterator[str]) -> AsyncIterator[str | None]:
         yield piece
 
 
-async def _as_utf8(chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+async def _converted(chunks: AsyncIterator[bytes], converter: PackedCheck | Utf8Converter) -> AsyncIterator[bytes]:
     """Raises ValueError."""
-    converter = Utf8Converter()
     async for chunk in chunks:
         yield converter.feed(chunk, is_last=False)
     yield converter.feed(b"", is_last=True)

@@ -3,8 +3,7 @@
 import asyncio
 import base64
 import codecs
-from collections import Counter
-from collections.abc import Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from typing import Any, Final
 
 from client.config import producer_config
@@ -21,6 +20,8 @@ from tools.files.column_types import ColumnTypes
 from tools.files.documents import BadLine, CsvSplitter, JsonSplitter
 from tools.files.formats import FORMATS, FORMATS_OF, format_of
 from tools.files.input_records import InputRecord, read_records, record_converter
+from tools.files.line_doubts import LineDoubts
+from tools.files.packed import PackedCheck
 from tools.files.text import LineSplitter, Utf8Converter
 from tools.http.arguments import Arguments, BadRequest
 from tools.search.columns import split_paths
@@ -40,14 +41,14 @@ class _FileReader:
 
     def __init__(self, session: Session, arguments: Arguments, size_bytes_max: int) -> None:
         given, topic = [name for name in _OPTIONS if arguments.has(name)], arguments.text("topic")
-        self.format = arguments.choice("format", FORMATS, format_of(arguments.text("name", ""), given))
+        file_name, head = arguments.text("name", ""), _base64(arguments, "head")
+        self.format = arguments.choice("format", FORMATS, format_of(file_name, given, head))
         for name in given:
             if self.format not in FORMATS_OF[name]:
                 raise ValueError(f"{_OPTIONS[name]} needs the format {' or '.join(FORMATS_OF[name])}")
         self.warnings: list[str] = []
-        #: For each doubt about lines, the first such line and their number.
-        self._first_doubted: dict[str, int] = {}
-        self._doubted: Counter[str] = Counter()
+        self._doubts = LineDoubts(file_name)
+        self._packed = None if arguments.text("format", "") == "lines" else PackedCheck()
         #: The first record, before any schema encoded it.
         self.first: InputRecord | None = None
         self._encoders = {
@@ -60,7 +61,11 @@ class _FileReader:
         self._lines, self._line = LineSplitter(), 1
         self._splitter: CsvSplitter | JsonSplitter = JsonSplitter(arguments.text("array", "") or None)
         if self.format == "csv":
-            types = _column_types(session, f"{topic}-value").apply if "value" in self._encoders else None
+            types = (
+                _column_types(session, f"{topic}-value", self.warnings.append).apply
+                if "value" in self._encoders
+                else None
+            )
             self._splitter = CsvSplitter(json_columns=split_paths(arguments.text("json_column", "")), set_types=types)
         key_field = arguments.text("key_field", "") or None
         self._to_record = record_converter(is_export=self.format == "json", key_field=key_field, encoded=self._encoders)
@@ -71,6 +76,7 @@ class _FileReader:
         batch_bytes = 0
         read = self._line_records if self.format == "lines" else self._document_records
         try:
+            piece = piece if self._packed is None else self._packed.feed(piece, is_last=is_last)
             for record in read(self._converter.feed(piece, is_last=is_last), is_last):
                 self.first = self.first or record
                 key, value = (
@@ -91,22 +97,21 @@ class _FileReader:
             yield batch
 
     def notes(self) -> list[str]:
-        doubts = [
-            f"{doubt}: {count(self._doubted[doubt], 'line')}, from line {line:,} on"
-            for doubt, line in self._first_doubted.items()
-        ]
+        doubts = self._doubts.notes() if self.format == "lines" else []
         return self.warnings + doubts + self._splitter.warnings()
 
     def _line_records(self, data: bytes, is_last: bool) -> Iterator[InputRecord]:
-        for line in self._lines.feed(data, is_last=is_last):
-            if line.strip() or "value" not in self._encoders:
-                if doubt := _doubt_about(line):
-                    self._first_doubted.setdefault(doubt, self._line)
-                    self._doubted[doubt] += 1
+        lines = self._lines.feed(data, is_last=is_last)
+        self._doubts.add(self._line, lines, self._is_skipped)
+        for line in lines:
+            if not self._is_skipped(line):
                 yield InputRecord(self._line, None, line)
             self._line += 1
         if len(self._lines.rest) > self._size_bytes_max:
             raise ValueError(f"the record is larger than max.request.size={self._size_bytes_max}")
+
+    def _is_skipped(self, line: bytes) -> bool:
+        return "value" in self._encoders and not line.strip()
 
     def _document_records(self, data: bytes, is_last: bool) -> Iterator[InputRecord]:
         text = self._decoder.decode(data, is_last)
@@ -119,19 +124,10 @@ class _FileReader:
             raise BadLine(line, f"the {field} cannot be encoded: {error}") from None
 
 
-def _doubt_about(line: bytes) -> str | None:
-    """Any bytes are a valid line, so a wrong file, such as a spreadsheet, causes no error."""
-    if not line.strip():
-        return "each blank line becomes a record"
-    if b"\0" in line or line.decode(errors="ignore").encode() != line:
-        return "bytes that are not UTF-8 text are sent as they are"
-    return "a carriage return alone does not end a record" if b"\r" in line else None
-
-
-def _column_types(session: Session, subject: str) -> ColumnTypes:
+def _column_types(session: Session, subject: str, warn: Callable[[str], None]) -> ColumnTypes:
     registry = session.registry.open()
     schema = registry.version(subject).schema
-    return ColumnTypes(schema, registry.imports(schema, subject))
+    return ColumnTypes(schema, registry.imports(schema, subject), warn=warn)
 
 
 async def check(session: Session, arguments: Arguments) -> dict[str, Any]:
@@ -140,7 +136,10 @@ async def check(session: Session, arguments: Arguments) -> dict[str, Any]:
 
 
 async def load(session: Session, arguments: Arguments) -> dict[str, Any]:
-    """Start a scan that sends the records of a file. Each further step takes a `piece` in Base64, and `is_last`."""
+    """Start a scan that sends the records of a file. Each further step takes a `piece` in Base64, and `is_last`.
+
+    The file's `head`, also in Base64, helps to choose the format.
+    """
     return await _start(session, arguments, sends=True)
 
 
@@ -176,7 +175,7 @@ async def _steps(session: Session, arguments: Arguments, interrupted: asyncio.Ev
             assert step is not None, "each step but the first has a request"
             is_last = step.flag("is_last")
             try:
-                is_taken = await _unless(interrupted, take(reader.batches(_piece_of(step), is_last=is_last)))
+                is_taken = await _unless(interrupted, take(reader.batches(_base64(step, "piece"), is_last=is_last)))
             except (BadLine, KafkaError) as error:
                 await producer.flush()
                 raise BadRequest(_describe(session, error, producer.counters.acknowledged)) from None
@@ -216,11 +215,11 @@ async def _abandon(session: Session, producer: Producer) -> list[str]:
     return notes
 
 
-def _piece_of(arguments: Arguments) -> bytes:
+def _base64(arguments: Arguments, name: str) -> bytes:
     try:
-        return base64.b64decode(arguments.text("piece", ""), validate=True)
+        return base64.b64decode(arguments.text(name, ""), validate=True)
     except ValueError:
-        raise BadRequest("piece is not Base64") from None
+        raise BadRequest(f"{name} is not Base64") from None
 
 
 async def _send(producer: Producer, topic: str, batch: list[InputRecord]) -> None:

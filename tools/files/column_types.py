@@ -3,7 +3,7 @@
 A cell that does not fit stays a string, so that the encoder names the field and what it expects.
 """
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
 from client.schemas.avro.parser import Parser
@@ -11,9 +11,10 @@ from client.schemas.avro.types import NO_DEFAULT
 from client.schemas.format import parse
 from client.schemas.json_schema.constraints import Constraint, Loader
 from client.schemas.json_text import read_json
-from client.schemas.records.avro_scalars import logical_type
+from client.schemas.records.avro_scalars import UNITS_NS, logical_type
+from client.schemas.records.codec import log_warning
 from client.schemas.registry import SchemaText
-from tools.files.documents import parse_cell
+from tools.files.documents import Number, parse_cell
 
 _AVRO_TEXTS: Final = ("string", "bytes", "fixed", "enum")
 _PROTOBUF_TEXTS: Final = ("google.protobuf.StringValue", "google.protobuf.BytesValue")
@@ -23,12 +24,22 @@ class _Column(NamedTuple):
     is_text: bool
     #: What an empty cell is: the empty `text`, `null`, or `absent`, so that the field gets its default.
     empty: str
+    #: Avro's logical type, if that is a date or a timestamp.
+    time_type: str | None = None
 
 
 class ColumnTypes:
     """`message` names a Protobuf message other than the first. Raises ValueError."""
 
-    def __init__(self, schema: SchemaText, imports: Mapping[str, str], message: str | None = None) -> None:
+    def __init__(
+        self,
+        schema: SchemaText,
+        imports: Mapping[str, str],
+        message: str | None = None,
+        warn: Callable[[str], None] = log_warning,
+    ) -> None:
+        self._warn = warn
+        self._warned: set[str] = set()
         if schema.schema_type == "PROTOBUF":
             self._columns = dict(_protobuf_columns(schema.text, imports, message))
         else:
@@ -47,6 +58,18 @@ class ColumnTypes:
                     del row[name]
             elif not column.is_text:
                 row[name] = _typed(row[name].strip())
+                if column.time_type and name not in self._warned and isinstance(row[name], Number):
+                    self._check_time(name, column.time_type, row[name])
+
+    def _check_time(self, name: str, time_type: str, number: Number) -> None:
+        """A spreadsheet writes a date without a format as its days since 1900. As a timestamp, that is in 1970."""
+        if time_type == "date" or 0 < float(number) * UNITS_NS[time_type] < 365 * UNITS_NS["date"]:
+            self._warned.add(name)
+            unit = "days" if time_type == "date" else f"{time_type.rpartition('-')[2].removesuffix('s')}seconds"
+            self._warn(
+                f"{name} has numbers such as {number[:20]}, which count as {unit} since 1970 -> if they are "
+                "a spreadsheet's dates, write them as 2026-01-31"
+            )
 
 
 def _typed(cell: str) -> Any:
@@ -68,7 +91,8 @@ def _avro_columns(text: str, imports: Mapping[str, str]) -> Iterator[tuple[str, 
             empty = "null"
         else:
             empty = "text" if field.default is NO_DEFAULT else "absent"
-        yield name, _Column(is_text, empty)
+        times = (it for each in branches if (it := logical_type(each)) in UNITS_NS and not it.startswith("time-"))
+        yield name, _Column(is_text, empty, next(times, None))
 
 
 def _json_columns(text: str, imports: Mapping[str, str]) -> Iterator[tuple[str, _Column]]:

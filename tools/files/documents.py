@@ -26,6 +26,7 @@ _TOTAL: Final = re.compile(
     r"gesamt(summe|ergebnis)?|ergebnis|итого?|合[计計]",
     re.IGNORECASE,
 )
+_EXPORT_COLUMNS: Final = ["topic", "partition", "offset", "timestamp", "key"]
 _HEADER_ADVICE: Final = "the first row must name the columns; see --skip-lines and --delimiter"
 
 
@@ -266,6 +267,8 @@ class CsvSplitter:
 
     def warnings(self) -> list[str]:
         """After the last piece, name a row that is probably not meant as a record."""
+        if self._names[: len(_EXPORT_COLUMNS)] == _EXPORT_COLUMNS:
+            return ["each row of this export became a JSON value -> to load the records themselves, export JSON"]
         line, cells = self._last_row
         label = next(filter(None, map(str.strip, cells)), "")
         if self._rows < 2 or not _TOTAL.fullmatch(label.rstrip(": ")):

@@ -1,5 +1,6 @@
-"""The formats of input, and how a file's name and the options choose one. No I/O."""
+"""The formats of input, and how a file's name, its beginning and the options choose one. No I/O."""
 
+import re
 from collections.abc import Collection
 from pathlib import PurePath
 from typing import Final
@@ -25,9 +26,29 @@ _FORMATS_BY_EXTENSION: Final = {
 }
 #: JSON writes a byte as up to six characters.
 ESCAPED_SIZE_FACTOR: Final = 6
+#: As much of a file's beginning as `format_of` needs.
+HEAD_BYTES: Final = 1024
+#: The beginning of a line of `consume --json` or `kcat -J`.
+_EXPORT: Final = re.compile(
+    rb'(?:\xef\xbb\xbf)?\{"topic": ?"[\w.-]+", ?"partition": ?\d+, ?"offset": ?\d+, ?'
+    rb'(?:"timestamp": ?-?\d+, ?"key(?:_base64)?":|"tstype":)'
+)
 
 
-def format_of(file_name: str, given: Collection[str]) -> str:
-    """`given` are the names of the options that only some formats take."""
+def format_of(file_name: str, given: Collection[str], head: bytes = b"") -> str:
+    """`given` are the names of the options that only some formats take, and `head` is the file's beginning."""
     possible = _FORMATS_BY_EXTENSION.get(PurePath(file_name).suffix.lower(), ("lines",))
+    if is_export(head):
+        possible = ("json", *possible)
     return next((each for each in possible if all(each in FORMATS_OF[name] for name in given)), possible[0])
+
+
+def is_export(head: bytes) -> bool:
+    # A shell of Windows redirects output as UTF-16.
+    if head.startswith(b"\xff\xfe"):
+        head = head[:HEAD_BYTES].decode("utf-16", errors="ignore").encode()
+    return _EXPORT.match(head) is not None
+
+
+def is_json_lines(file_name: str) -> bool:
+    return PurePath(file_name).suffix.lower() in (".jsonl", ".ndjson")

@@ -7,8 +7,9 @@ import { scanRunner } from "./scan.js";
 import { changeButton, checkbox, dialog, field, select } from "./widgets.js";
 
 const PIECE_BYTES = 512 * 1024;
+const HEAD_BYTES = 1024;
 const FORMATS = {
-  "": "by the extension",
+  "": "by the extension; an export by its content",
   lines: "lines: a record for each line",
   "json-values": "json-values: JSON Lines or an array",
   csv: "csv: a JSON object for each row",
@@ -22,9 +23,11 @@ export function fileLoader(topic, signal, render, onLoaded) {
   let checked = null;
   let last = {};
 
-  function run(label, path, { file, ...options }) {
+  async function run(label, path, { file, ...options }) {
     checked = null;
-    return scans.run(label, path, { ...options, topic, name: file.name }, null, piecesOf(file));
+    // A file that cannot be read fails again with its first piece, where the scan shows the error.
+    const head = await base64Of(file, 0, HEAD_BYTES).catch(() => "");
+    return scans.run(label, path, { ...options, topic, name: file.name, head }, null, piecesOf(file));
   }
 
   async function check(values) {
@@ -78,14 +81,17 @@ export function fileLoader(topic, signal, render, onLoaded) {
 function piecesOf(file) {
   let end = 0;
   return async () => {
-    const piece = file.slice(end, end + PIECE_BYTES);
+    const start = end;
     end += PIECE_BYTES;
-    const url = await new Promise((resolve, reject) => {
-      const reader = new FileReader();
-      reader.onload = () => resolve(reader.result);
-      reader.onerror = () => reject(new Error(`${file.name} has changed, or cannot be read -> choose it again`));
-      reader.readAsDataURL(piece);
-    });
-    return { piece: url.split(",")[1], is_last: end >= file.size };
+    return { piece: await base64Of(file, start, end), is_last: end >= file.size };
   };
+}
+
+function base64Of(file, start, end) {
+  return new Promise((resolve, reject) => {
+    const reader = new FileReader();
+    reader.onload = () => resolve(reader.result.split(",")[1]);
+    reader.onerror = () => reject(new Error(`${file.name} has changed, or cannot be read -> choose it again`));
+    reader.readAsDataURL(file.slice(start, end));
+  });
 }

@@ -15,6 +15,7 @@ from tools.console.app import ROUTES
 from tools.http.arguments import Arguments, BadRequest
 
 RECORDS = [(b"7", '{"id":7,"city":"Köln"}'.encode()), (b"8", b'{"id":8,"city":"a\\nb"}')]
+EXPORT = b'{"topic": "a", "partition": 0, "offset": 0, "timestamp": 1, "key": "k", "value": null}'
 CSV = 'id;city\r\n7;Köln\r\n8;"a\nb"'
 
 
@@ -48,6 +49,7 @@ def run(path, data, size=2**19, prepare=lambda fake: None, topic="t", **argument
         (b'{"key": "k", "value": null}', {"format": "json"}, [(b"k", None)]),
         (b"\xff\x00\r\n\nlast", {"name": "a.txt"}, [(None, b"\xff\x00"), (None, b""), (None, b"last")]),
         (b"", {"name": "a.csv"}, []),
+        (EXPORT, {"name": "a.jsonl", "head": base64.b64encode(EXPORT).decode()}, [(b"k", None)]),
     ],
 )
 def test_a_file_is_loaded_from_pieces_of_any_size(data, arguments, records, size):
@@ -70,6 +72,7 @@ def test_a_check_shows_the_format_and_the_first_record_and_sends_nothing():
         (b"a\n" + b"b" * 1001 + b"\n", {}, "line 2: the record is larger than max.request.size=1000"),
         (b"a\n" + b"b" * 9000, {}, "line 2: the record is larger"),
         (b"a", {"key_field": "id"}, "a key field needs the format json-values or csv"),
+        (b"PK\x03\x04\x14\x00", {"name": "a.xlsx"}, "save the sheet as CSV"),
         (b"a", {"encode": True}, "no schema registry is known"),
         (b"a", {"topic": "missing"}, "missing"),
     ],
@@ -82,10 +85,11 @@ def test_a_check_names_what_is_wrong(data, arguments, message):
 @pytest.mark.parametrize(
     ("data", "notes"),
     [
-        ("1\r\nKöln\r\n".encode(), []),
+        ('1\r\n"Köln"\r\n'.encode(), []),
         (b"1\n\n \r\n", ["each blank line becomes a record: 2 lines, from line 2 on"]),
         (b"1\nK\xf6ln\n", ["bytes that are not UTF-8 text are sent as they are: 1 line, from line 2 on"]),
-        (b"PK\x03\x04\x14\x00", ["bytes that are not UTF-8 text are sent as they are: 1 line, from line 1 on"]),
+        (b"1\x00", ["bytes that are not UTF-8 text are sent as they are: 1 line, from line 1 on"]),
+        (b'1\n{"a": 1,}\nNaN\n', ["lines that are not JSON are sent as they are: 2 lines, from line 2 on"]),
         (b"1\r2\r", ["a carriage return alone does not end a record: 1 line, from line 1 on"]),
     ],
 )
