@@ -1,10 +1,11 @@
 """Prints untrusted text: control characters are escaped on a terminal, and kept as they are in pipes and files."""
 
+import shlex
 import sys
 
 import click
 
-from cluster.diagnostics.printable import printable
+from cluster.diagnostics.printable import one_line, printable
 from cluster.former_names import add_former_names
 
 
@@ -17,6 +18,11 @@ def echo(text: str, *, err: bool = False, nl: bool = True) -> None:
     """Print text that may be untrusted, escaping control characters on a terminal."""
     stream = sys.stderr if err else sys.stdout
     click.echo(printable(text) if stream.isatty() else text, err=err, nl=nl)
+
+
+def shell_word(name: str) -> str:
+    """Return a name as one word of a command that a message suggests."""
+    return shlex.quote(one_line(name))
 
 
 add_former_names(__name__)

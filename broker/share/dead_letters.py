@@ -20,6 +20,7 @@ from broker.share.window import GivenUp
 from cluster.config.keys import TOPIC_KEYS
 from cluster.diagnostics.rate_limited_log import RateLimitedLog
 from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import format_uuid
 from cluster.metadata.commands import ConfigValue, CreateTopics
 from cluster.metadata.image import TopicImage
 from cluster.metadata.results import CommandFailed
@@ -120,6 +121,11 @@ class DeadLetterWriter:
         letters = []
         size = 0
         originals: Mapping[int, Record] = {}
+        identity = {
+            "cluster.id": self._controller.image.cluster_id,
+            "topic.id": format_uuid(source.topic_id),
+            "leader.epoch": -1 if source.role is None else source.role.leader_epoch,
+        }
         for offset, delivery_count, is_rejected, reason in pending:
             if settings.copies_dead_letters and offset not in originals:
                 originals = self._read_batch(source, offset)
@@ -133,7 +139,9 @@ class DeadLetterWriter:
                 "delivery.count": delivery_count,
                 "message": _REJECTED if is_rejected else _AT_LIMIT,
             }
-            # Differs from Kafka: the member's reason is added, and a copy includes the record's own headers.
+            # Differs from Kafka: the log's identity and the member's reason are added, and a copy includes the record's
+            # own headers. A replay needs the identity to tell the original from a later record at the same offset.
+            origin |= identity
             if reason:
                 origin["exception"] = reason
             own = () if original is None else original.headers

@@ -9,7 +9,7 @@ from cli.group.dead_letters import TOPIC_KEY, dead_letter_obstacle
 from cli.group.share_view import format_share_group, share_group_json
 from cli.options import Target
 from cli.output import as_json, count, table
-from cli.terminal import echo
+from cli.terminal import echo, shell_word
 from client.admin.admin import Admin, AlterOperation, ConfigChange, ConfigResource, ResourceType
 from client.admin.group_offsets import group_offsets, set_group_offsets
 from client.admin.groups import GroupDescription
@@ -133,7 +133,8 @@ async def seek(
         partitions = await _selected_partitions(consumer, topics) if topics else sorted(committed)
         if not partitions:
             raise CommandFailed(
-                f"{name} has no committed offsets -> specify the topics: blumfeld group seek {name} --to ... -t orders",
+                f"{name} has no committed offsets -> specify the topics: "
+                f"blumfeld group seek {shell_word(name)} --to ... -t orders",
                 exit_code_of(failure(ErrorCode.GROUP_ID_NOT_FOUND)),
             )
         ends = await consumer.end_offsets(partitions)

@@ -1,6 +1,7 @@
 """`blumfeld consume`: prints the records of a topic to standard output."""
 
 import sys
+from collections.abc import Collection
 from typing import TYPE_CHECKING
 
 import click
@@ -9,6 +10,7 @@ from cli import failures
 from cli.options import HELP_OPTIONS, Target, duration_ms, partitions_option, target_options
 from cli.records.filters import filter_options
 from cli.schema.options import registry_options
+from cli.terminal import printable_bytes, shell_word
 from client.schemas.records.decodings import DECODINGS
 from tools.registry_target import RegistryTarget
 
@@ -64,7 +66,7 @@ if TYPE_CHECKING:
     "--decode/--raw",
     default=None,
     help="Print keys and values that have a schema id as JSON, or as stored.  [default: decode if a registry is known; "
-    "with only SCHEMA_REGISTRY_URL, on a terminal]",
+    "with only SCHEMA_REGISTRY_URL, on a terminal and for filters, counts and CSV]",
 )
 @click.option(
     "--key-as",
@@ -142,18 +144,22 @@ def consume(
         raise click.UsageError("--share cannot be combined with --group or -p")
     if share is not None and (begin is not None or tail is not None or committed):
         raise click.UsageError(
-            f"a share group decides where its members start and what they see -> blumfeld group config {share} "
-            "--set share.auto.offset.reset=earliest --set share.isolation.level=read_committed"
+            "a share group decides where its members start and what they see -> blumfeld group config "
+            f"{shell_word(share)} --set share.auto.offset.reset=earliest --set share.isolation.level=read_committed"
         )
     if begin is not None and tail is not None:
         raise click.UsageError("--from and --tail cannot be combined")
     if tail is not None and group is not None:
         raise click.UsageError("--group resumes at its committed offsets: it does not take --tail")
     needs_registry = decode is True or "schema" in (key_as, value_as)
-    if decode is None:
-        # The variable may be meant for the program that reads the pipe, and that program expects the stored bytes.
-        decode = registry.address() is not None and (sys.stdout.isatty() or not registry.is_from_environment)
     chosen = {"key": key_as, "value": value_as}
+    printed_as_stored = []
+    if decode is None:
+        decode = registry.address() is not None
+        # The variable may be meant for the program that reads the pipe, and that program expects the stored bytes.
+        if decode and registry.is_from_environment and not (sys.stdout.isatty() or as_csv or count_by is not None):
+            printed_as_stored = [field for field, each in chosen.items() if each == "auto"]
+            decode = not wanted.is_empty
     decodings = {field: "text" if each == "auto" and not decode else each for field, each in chosen.items()}
     start(
         registry.target,
@@ -173,6 +179,7 @@ def consume(
         quiet=quiet,
         registry=registry,
         decodings=decodings,
+        printed_as_stored=printed_as_stored,
         needs_registry=needs_registry,
         latest=latest,
         count_by=count_by,
@@ -200,6 +207,7 @@ def start(
     shows_nulls: bool = False,
     registry: RegistryTarget | None = None,
     decodings: dict[str, str] | None = None,
+    printed_as_stored: Collection[str] = (),
     needs_registry: bool = False,
     latest: bool = False,
     count_by: str | None = None,
@@ -219,7 +227,6 @@ def start(
         render_kcat_json,
     )
     from cli.records.results import CountPrinter, Printer, Results
-    from cli.terminal import printable_bytes
     from cluster.host.clock import SystemClock
     from tools.positions import PositionError, parse_position
     from tools.search.columns import CsvFormat, split_paths
@@ -232,7 +239,8 @@ def start(
         raise click.UsageError("--group shares all partitions among its members: it does not take -p")
     if group is not None and begin not in ("beginning", "earliest", "end", "latest"):
         raise click.UsageError(
-            f"a group resumes at its committed offsets -> change them: blumfeld group seek {group} --to {begin}"
+            "a group resumes at its committed offsets -> change them: "
+            f"blumfeld group seek {shell_word(group)} --to {shell_word(begin)}"
         )
     option = "--from"
     printer = Printer()
@@ -266,7 +274,7 @@ def start(
     if registry is not None and decodings and set(decodings.values()) != {"text"}:
         from cli.records.schemas import decoding
 
-        output = decoding(render, registry, decodings, wanted, needs_registry=needs_registry)
+        output = decoding(render, registry, decodings, wanted, printed_as_stored, needs_registry=needs_registry)
     if share is not None:
         from cli.records import run_share
 
@@ -283,6 +291,7 @@ def start(
         exit_at_end=exit_at_end,
         committed=committed,
         group=group,
+        filters_times=not like_kcat,
     )
     is_search = wanted is not None or latest or count_by is not None
     results = Results(output, printer, latest=latest, is_search=is_search, notes=notes)

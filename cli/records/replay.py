@@ -71,7 +71,7 @@ def replay(
     \b
       blumfeld replay dlq.jobs                                     group the dead letters by origin and error
       blumfeld replay dlq.jobs --error Timeout --send
-      blumfeld replay dlq.jobs --error cents --pipe "jq -c '.cents |= tonumber'" --send
+      blumfeld replay dlq.jobs --error currency --pipe "sed s/EURO/EUR/" --send
       blumfeld replay orders --to suspicious --where "@.value.cents > 5000" --send
     """
     from cli.records import run_replay

@@ -117,7 +117,7 @@ class Results:
         self._printer.finish()
 
     def describe(self) -> str:
-        return count(self.matches, "match", "matches") if self._table is None else count(self.matches, "key")
+        return count(self.matches, "match", "matches") if self._table is None else self._table.describe()
 
     def warn(self) -> None:
         notes = [note for source in (*self._notes, self._printer.notes) for note in source()]

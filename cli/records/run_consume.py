@@ -27,7 +27,8 @@ from cluster.former_names import add_former_names
 from cluster.ids import TopicPartition
 from tools.offset_search import offsets_at
 from tools.positions import Beginning, Position
-from tools.search.scan import Scan, offsets_within, open_transaction_notes
+from tools.search.scan import Offsets, Scan, offsets_within, open_transaction_notes
+from tools.search.time_range import with_time_range
 
 _POLL_MS: Final = 500
 _RECORDS_MAX: Final = 5000
@@ -50,6 +51,8 @@ class ConsumeOptions:
     #: A position at which to stop instead of the current end of the log.
     until: Position | None = None
     within_ms: int | None = None
+    #: Without this, a time in `until` ends a partition at its first later record, as in kcat. So it does for a group.
+    filters_times: bool = True
 
     @property
     def topic_list(self) -> str:
@@ -76,15 +79,18 @@ async def consume(target: Target, wanted: ConsumeOptions, render: FilteredRender
         if unconfirmed := {key: unconfirmed[key] for key in partitions if key in unconfirmed}:
             echo(f"warning: {describe_unconfirmed(unconfirmed)}", err=True)
         log_ends = await _end_offsets(consumer, partitions, wanted)
-        ends = await offsets_within(consumer, wanted.until, log_ends)
+        ends: Offsets = await offsets_within(consumer, wanted.until, log_ends)
         scan = None
         if wanted.group is not None:
             consumer.subscribe(wanted.topics)
         elif wanted.exit_at_end:
             starts = await offsets_at(consumer, wanted.position, log_ends)
-            scan = Scan(consumer, starts, ends)
+            times, until_offsets = None, ends
+            if wanted.filters_times:
+                ends, times = with_time_range(wanted.position, wanted.until, ends, log_ends)
+            scan = Scan(consumer, starts, ends, times)
             if isinstance(wanted.position, Beginning) and (
-                gone := [key for key in ends if 0 < ends[key] < starts[key]]
+                gone := [key for key in ends if 0 < until_offsets[key] < starts[key]]
             ):
                 names = ", ".join(f"{topic}/{number}" for topic, number in sorted(gone))
                 echo(f"warning: all records before --until have been deleted from {names}", err=True)
@@ -158,6 +164,8 @@ def _report(scan: Scan | None, results: Results, *, quiet: bool) -> None:
     if scan is not None and results.is_search and not quiet:
         echo(f"{results.describe()}; {scan.describe()}", err=True)
     results.warn()
+    for note in scan.times.notes() if scan is not None and scan.times is not None and not scan.remaining else ():
+        echo(f"warning: {note}", err=True)
 
 
 async def _connect(target: Target, config: dict[str, str | int | bool]) -> Cluster:

@@ -1,6 +1,6 @@
 """Implements `replay`: prints the plan, and sends it if asked to. Imported only when it runs."""
 
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Callable, Iterable
 from contextlib import aclosing
 from typing import Final
 
@@ -26,10 +26,11 @@ async def replay(registry: RegistryTarget, choice: Choice, command: str | None, 
     pipe = None if command is None else ValuePipe(command, registry, decoding)
     try:
         async with open_replay(registry.target.config({**PRODUCER_KEYS, **CONSUMER_KEYS}), decoding, choice) as run:
-            await _with_progress(run, run.survey())
+            await with_progress(run, run.survey())
             _print_plan(run)
             if sends:
-                await _send(run, pipe)
+                steps = run.send(None if pipe is None else pipe.edit)
+                await send(run, steps, lambda sent: f"sent {count(sent, 'record')}")
                 return
             for before, after, _ in await pipe.changes(await run.samples(_SAMPLES)) if pipe else ():
                 for sign, line in (("-", before), ("+", after)):
@@ -54,23 +55,32 @@ def _print_plan(run: Replay) -> None:
             for it in groups
         ]
         echo(table(("WAITING", "SENT", "TO", "ERROR"), rows))
-    for note in dict.fromkeys([*run.notes, *(each.obstacle for each in groups if each.obstacle and each.waiting)]):
+    warn_of_plan(run)
+
+
+def warn_of_plan(run: Replay) -> None:
+    _warn([*run.notes, *(each.obstacle for each in run.plan.groups if each.obstacle and each.waiting)])
+
+
+def _warn(notes: Iterable[str]) -> None:
+    for note in dict.fromkeys(notes):
         echo(f"warning: {one_line(note)}", err=True)
 
 
-async def _send(run: Replay, pipe: ValuePipe | None) -> None:
+async def send(
+    run: Replay, steps: AsyncGenerator[None, None], describe: Callable[[int], str], advice: str = ""
+) -> None:
+    """Print `describe` of the number of sent records. `advice` is for originals that are gone. Raises CommandFailed."""
     try:
-        await _with_progress(run, run.send(None if pipe is None else pipe.edit))
+        await with_progress(run, steps)
     finally:
-        echo(f"sent {count(run.sent, 'record')}")
-    problems = [f"{count(run.plan.blocked, 'record')} cannot be sent; see the warnings"] if run.plan.blocked else []
-    if run.gone:
-        problems.append(f"{count(run.gone, 'dead letter')} without a copy cannot be sent, as the original is deleted")
-    if problems:
-        raise CommandFailed("; ".join(problems))
+        _warn(run.problems)
+        echo(describe(run.sent))
+    if left := run.plan.blocked + run.unsent:
+        raise CommandFailed(f"{count(left, 'record')} cannot be sent; see the warnings{advice if run.gone else ''}")
 
 
-async def _with_progress(run: Replay, steps: AsyncGenerator[None, None]) -> None:
+async def with_progress(run: Replay, steps: AsyncGenerator[None, None]) -> None:
     progress = ProgressLine(quiet=False)
     try:
         async with aclosing(steps):

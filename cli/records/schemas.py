@@ -1,6 +1,6 @@
 """How `consume` decodes keys and values, and how `produce` encodes them. Imported only if they do."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from typing import TYPE_CHECKING, Any
 
 from cli.failures import EXIT_USAGE, CommandFailed
@@ -24,12 +24,14 @@ def decoding(
     registry: RegistryTarget,
     decodings: Mapping[str, str],
     wanted: RecordFilter | Selection | None = None,
+    printed_as_stored: Collection[str] = (),
     *,
     needs_registry: bool,
 ) -> FilteredRender:
     """Return `render` with the `decodings` of key and value. What cannot be decoded stays as it is, with one warning.
 
-    With `needs_registry`, a failure of the registry ends the command instead.
+    With `needs_registry`, a failure of the registry ends the command instead. The fields in `printed_as_stored` are
+    decoded only for the filters.
     """
     decoders = {}
     if fields := [field for field, chosen in decodings.items() if chosen in WITH_REGISTRY]:
@@ -62,7 +64,7 @@ def decoding(
     def render_decoded(record: ConsumerRecord) -> bytes | None:
         if needs_id and not may_have_schema_id(record):
             return render_stored(record)
-        key, value = record.key, record.value
+        stored, key, value = record, record.key, record.value
         origins: dict[str, Any] = {}
         record = record._replace(
             key=decoded(record, "key", key, origins), value=decoded(record, "value", value, origins)
@@ -72,6 +74,9 @@ def decoding(
         problems.clear()
         if wanted is not None and not wanted.matches(record):
             return None
+        for field in printed_as_stored:
+            record = record._replace(**{field: getattr(stored, field)})
+            origins.pop(field, None)
         return render_json(record, origins) if render is render_json else render(record)
 
     return render_decoded
@@ -97,7 +102,7 @@ def column_types(
     with connected(registry) as client:
         entry = client.find(source, subject) if isinstance(source, int) else client.version(source or subject)
         try:
-            return ColumnTypes(entry.schema, client.imports(entry.schema, entry.subject), message)
+            return ColumnTypes(entry.schema, client.imports(entry.schema, entry.subject), message, _warn)
         except ValueError as error:
             raise CommandFailed(str(error), EXIT_USAGE) from None
 

@@ -1,13 +1,12 @@
 """Implements the `user` commands. Imported only when one of them runs."""
 
-import shlex
 from collections.abc import Sequence
 
 from cli.connection import open_admin
 from cli.failures import fail_on_errors
 from cli.options import Target
 from cli.output import as_json, table
-from cli.terminal import echo
+from cli.terminal import echo, shell_word
 from client.admin.users import ScramCredentialInfo
 from cluster.diagnostics.printable import one_line
 from cluster.errors import KafkaError
@@ -64,6 +63,6 @@ async def delete(target: Target, names: Sequence[str]) -> None:
             else:
                 echo(f"deleted user {one_line(name)}")
                 if await users.has_acls(admin, name):
-                    command = f"blumfeld acl remove --principal {shlex.quote(one_line(name))}"
+                    command = f"blumfeld acl remove --principal {shell_word(name)}"
                     echo(f"  its ACLs remain and would apply to a new user with this name -> {command}", err=True)
     fail_on_errors(errors)

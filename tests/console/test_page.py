@@ -454,8 +454,8 @@ def test_one_click_finds_an_early_record_and_all_matches_are_counted_exported_an
 
     page.get_by_label("Exact key").fill("")
     page.get_by_label("Where").fill("@.value.status != 'paid'")
+    # The buttons take these filters although Search was not pressed.
     page.get_by_label("Columns").fill("status")
-    page.keyboard.press("Enter")
     button(page, "Count by").click()
     page.keyboard.type("status\n")
     expect(page.get_by_role("row", name=f"={MARKUP} 63 100.0 %")).to_be_visible()
@@ -467,6 +467,25 @@ def test_one_click_finds_an_early_record_and_all_matches_are_counted_exported_an
     page.keyboard.type("failed\n")
     button(page, "Copy now").click()
     expect(page.get_by_text("Done: sent 63 records")).to_be_visible()
+
+
+def test_a_search_reads_what_its_first_step_left_and_long_headers_are_shown(lab, page):
+    cluster, console = lab
+    cluster.create_topic("slow")
+    with Producer(bootstrap_servers=cluster.bootstrap) as producer:
+        producer.send("slow", json.dumps({"city": "München"}), key="k", headers={"trace": "x" * 4090 + "end"})
+
+    def without_time(route):
+        unread = {"cursor": {0: 0}, "before": {0: 1}}
+        route.fulfill(json=route.fetch().json() | {"records": [], "scanned": 0, "remaining": 1, "unread": unread})
+
+    page.route("**/records/search", without_time, times=1)
+    page.goto(f"{console.url}#/topics/slow/records?exact_key=k&columns=city")
+    expect(page.get_by_text("1 record shown, 1 read, back to the beginning")).to_be_visible()
+    expect(page.locator(".record summary")).to_contain_text("München4.0 KiB")
+    page.locator(".record summary").click()
+    button(page, "Show more").click()
+    expect(page.locator(".record pre").last).to_contain_text("xend")
 
 
 def test_files_are_checked_and_loaded_and_an_id_is_followed_through_their_topics(lab, page):
@@ -540,6 +559,10 @@ def test_dead_letters_are_grouped_and_sent_back_after_one_was_repaired(lab, page
     page.locator("dialog textarea").fill("repaired")
     button(page, "Send").click()
     expect(page.get_by_role("dialog")).to_have_count(0)
+    button(page, "Send again").click()
+    page.keyboard.type("tasks\n")
+    expect(page.get_by_role("dialog")).to_contain_text("was sent to tasks before")
+    button(page, "Cancel").click()
 
     page.get_by_role("link", name="dead letters").click()
     expect(page.get_by_role("row", name="onerror=alert(#)> tasks 0 1")).to_be_visible()
@@ -561,6 +584,11 @@ def test_a_compacted_topic_is_a_table_with_histories_and_its_use_is_listed(lab, 
     console.post("group/seek", name="mailer", topic="users", to="2")
     page.goto(f"{console.url}#/topics/users/latest")
     expect(page.locator(".record code")).to_have_text(["bo", "new", "bob", "other"])
+    page.get_by_label("Exact key").fill("bo")
+    with page.expect_download() as download:
+        button(page, "Export").click()
+    assert json.loads(Path(download.value.path()).read_text())["value"] == "new"
+    expect(page.locator(".record code")).to_have_text(["bo", "new"])
     page.locator(".record summary").first.click()
     page.get_by_role("link", name="History of this key").click()
     expect(page.locator(".record code")).to_have_text(["bo", "new", "bo", "old"])

@@ -106,9 +106,10 @@ def test_runs_that_fail_are_cancelled_or_overtaken_send_each_record_once(lab, mo
 
         async def add_and_disturb(ledger, producer, sent):
             monkeypatch.setattr(Ledger, "add", add)
-            await add(ledger, producer, sent)
+            entries = await add(ledger, producer, sent)
             await producer.flush()
             await in_transaction()
+            return entries
 
         if in_transaction is not None:
             monkeypatch.setattr(Ledger, "add", add_and_disturb)
@@ -134,7 +135,7 @@ def test_runs_that_fail_are_cancelled_or_overtaken_send_each_record_once(lab, mo
         assert task.cancelled()
 
         async def overtake():
-            assert await run() == 7
+            assert await run() == 8
 
         with pytest.raises(KafkaError, match="another replay"):
             await run(overtake)
@@ -142,6 +143,18 @@ def test_runs_that_fail_are_cancelled_or_overtaken_send_each_record_once(lab, mo
 
     asyncio.run(main())
     assert values(cluster, "mails") == expected
+
+
+def test_letters_that_the_origin_refuses_are_named_and_no_other_record_is_aborted(lab):
+    cluster, _, command = lab
+    sizes = [5000 if number in (0, 25) else 400 for number in range(60)]
+    dead_letters(cluster, "small", [b"v" * size for size in sizes])
+    command("topic", "alter", "small", "--set", "max.message.bytes=1000")
+    for sent in (58, 0):
+        done = command("replay", "dlq.small", "--send")
+        assert (done.returncode, done.stdout.endswith(f"sent {sent} records\n")) == (1, True)
+        assert re.findall(r"at offset (\d+) is not sent: .*MESSAGE_TOO_LARGE", done.stderr) == ["0", "25"]
+    assert len(command("consume", "small", "--until", "end").stdout.split()) == 58
 
 
 def test_csv_is_typed_and_dead_letters_are_repaired_with_their_own_schema(lab, tmp_path):

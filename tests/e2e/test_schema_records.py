@@ -135,6 +135,20 @@ def test_lines_of_json_are_encoded_and_decoded_with_references(run):
     assert run("consume lines --from beginning -n 1 --raw").stdout_bytes.startswith(b"\0\0\0\0")
 
 
+def test_filters_see_decoded_keys_and_values_while_a_pipe_gets_the_stored_bytes(cluster, run):
+    Path("key.avsc").write_text('"string"')
+    Path("value.avsc").write_text(avro_record("A", cents="int"))
+    run("topic create piped -p 1")
+    for field in ("key", "value"):
+        run(f"schema register piped-{field} {field}.avsc")
+    run("produce piped -k | --encode-key --encode", '"order-19"|{"cents": 7}\n"order-190"|{"cents": 8}\n')
+    stored = run("consume piped --until 1 --raw").stdout_bytes
+    runner = CliRunner(env={"SCHEMA_REGISTRY_URL": cluster.schema_registry_url})
+    for wanted in ("--exact-key order-19", "--where @.value.cents==7"):
+        line = f"consume piped --until end {wanted} -b {cluster.bootstrap_servers}"
+        assert runner.invoke(main, line.split()).stdout_bytes == stored
+
+
 def test_with_decode_a_group_commits_nothing_while_the_registry_is_unreachable(cluster, run):
     Path("long.avsc").write_text('"long"')
     run("topic create outage -p 1")

@@ -99,12 +99,16 @@ def test_redrive_sends_the_original_of_a_dead_letter_without_a_copy_and_names_on
     make_queue(cluster, "again", 1, "errors.deadletterqueue.topic.name=dlq.again")
     cluster.create_topic("dlq.again", **{"errors.deadletterqueue.group.enable": "true"})
     with Producer(bootstrap_servers=cluster.bootstrap) as producer:
-        producer.send("again", "kept", headers={"trace": "7"})
+        # The producer's clock is ahead.
+        producer.send("again", "kept", headers={"trace": "7"}, timestamp_ms=round(time.time() * 1000) + 600_000)
     with worker(cluster, "again") as consumer, Admin(bootstrap_servers=cluster.bootstrap) as admin:
         for _ in range(2):
             take(consumer).reject()
         wait_for(lambda: admin.list_share_group_offsets("again")[0].lag == 0 or None, "the dead letters")
         admin.delete_records({TopicPartition("again", 0): 1})
+        cluster.create_topic("again-copy")
+        command(cluster, "replay", "dlq.again", "--grep", "kept", "--to", "again-copy", "--send")
+        assert command(cluster, "consume", "again-copy", "--until", "end") == "kept\n"
         done = blumfeld("group", "redrive", "again", "-b", cluster.bootstrap, check=False)
         assert (done.returncode, "again/0 at offset 0 no longer exists" in done.stderr) == (1, True)
         job = take(consumer)

@@ -64,7 +64,7 @@ ROUTES: Final[dict[tuple[str, str], Handler]] = {
     ("POST", "topic/empty"): topics.empty,
     ("POST", "topic/delete"): topics.delete,
     ("GET", "record/value"): records.long_value,
-    ("POST", "record/resend"): records.resend,
+    ("POST", "record/resend"): replays.resend,
     ("POST", "records/search"): records.search,
     ("POST", "records/export"): records.export,
     ("POST", "records/send"): records.send,

@@ -17,6 +17,7 @@ from tools.console.record_views import record_view
 from tools.search.decoding import AUTOMATIC, DecodedRecord, Decodings, RecordDecoding
 from tools.search.scan import Scan
 from tools.search.selection import Selection
+from tools.search.time_range import TimeRange
 
 RESULTS_MAX: Final = 50
 #: A scan returns after this time, with what it has found so far. One that looks for the newest records gets longer,
@@ -74,10 +75,15 @@ class Scanner:
     decoding: RecordDecoding
     wanted: Selection
     decodings: Decodings = AUTOMATIC
+    times: TimeRange | None = None
 
     async def forward(self, starts: Offsets, ends: Offsets, *, keep_newest: bool) -> Page:
         """Return the first matches from `starts` on, or with `keep_newest` the last ones."""
         return await self._scan(starts, ends, time.monotonic() + _FORWARD_S, keep_newest=keep_newest)
+
+    async def resume(self, starts: Offsets, ends: Offsets) -> Page:
+        """Return the first matches of what `backward` has not read in time."""
+        return await self._scan(starts, ends, time.monotonic() + _BACKWARD_S, keep_newest=False)
 
     async def backward(self, beginnings: Offsets, ends: Offsets) -> Page:
         """Return the last matches below `ends`.
@@ -87,7 +93,9 @@ class Scanner:
         """
         deadline_s = time.monotonic() + _BACKWARD_S
         offsets = RESULTS_MAX if self.wanted.is_empty else max(RESULTS_MAX, _NEWEST_SEARCHED // len(ends))
-        starts = {key: max(beginnings[key], end - offsets) for key, end in ends.items()}
+        # Few of the records after the first later one are in a range of times.
+        tops = {key: min(end, self.times.first_later[key]) for key, end in ends.items()} if self.times else ends
+        starts = {key: max(beginnings[key], top - offsets) for key, top in tops.items()}
         page = await self._scan(starts, ends, deadline_s, keep_newest=True)
         if not self.wanted.is_empty:
             return await self._step_back(page, beginnings, offsets, deadline_s)
@@ -96,7 +104,7 @@ class Scanner:
             if not short:
                 break
             offsets *= 4
-            starts |= {key: max(beginnings[key], ends[key] - offsets) for key in short}
+            starts |= {key: max(beginnings[key], tops[key] - offsets) for key in short}
             wider = await self._scan(starts, ends, deadline_s, keep_newest=True)
             if wider.remaining:
                 break
@@ -115,7 +123,7 @@ class Scanner:
         return page
 
     async def _scan(self, starts: Offsets, ends: Offsets, deadline_s: float, *, keep_newest: bool) -> Page:
-        scan = Scan(self.consumer, starts, ends)
+        scan = Scan(self.consumer, starts, ends, self.times)
         page = Page(starts=dict(starts), cursor=scan.cursor, ends=ends, scanned=scan.read)
         times_ms: dict[int, int] = {}
         while not scan.is_done and time.monotonic() < deadline_s:

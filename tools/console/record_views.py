@@ -20,10 +20,6 @@ _NOT_PLAIN_ASCII: Final = re.compile("\r\n|[^ -~]")
 
 def record_view(record: ConsumerRecord, decoded: DecodedRecord = NOT_DECODED) -> dict[str, Any]:
     """Return the beginning of each part of a record, for display."""
-    headers = [
-        {"name": printable(name[:_FIELD_BYTES_MAX]), "value": bytes_view(value, _FIELD_BYTES_MAX)}
-        for name, value in record.headers[:_HEADERS_MAX]
-    ]
     letter = dead_letter_of(record)
     return {
         "partition": record.partition,
@@ -31,10 +27,18 @@ def record_view(record: ConsumerRecord, decoded: DecodedRecord = NOT_DECODED) ->
         "timestamp": record.timestamp,
         "key": field_view(record.key, decoded.key, _FIELD_BYTES_MAX),
         "value": field_view(record.value, decoded.value, VALUE_BYTES_MAX),
-        "headers": headers,
+        "headers": header_views(record, _FIELD_BYTES_MAX),
         "header_count": len(record.headers),
+        "header_size": sum(len(name.encode()) + len(value or b"") for name, value in record.headers),
         "origin": letter and printable(letter.origin.topic),
     }
+
+
+def header_views(record: ConsumerRecord, bytes_max: int) -> list[dict[str, Any]]:
+    return [
+        {"name": printable(name[:_FIELD_BYTES_MAX]), "value": bytes_view(value, bytes_max)}
+        for name, value in record.headers[:_HEADERS_MAX]
+    ]
 
 
 def field_view(data: bytes | None, outcome: Outcome, size_max: int) -> dict[str, Any] | None:

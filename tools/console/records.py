@@ -20,7 +20,7 @@ from cluster.records.record import Headers
 from tools.console.decoding import decodings_of
 from tools.console.groups import position_of
 from tools.console.record_scan import RESULTS_MAX, Offsets, Page, Scanner
-from tools.console.record_views import VALUE_BYTES_MAX, bytes_view, field_view, record_view
+from tools.console.record_views import VALUE_BYTES_MAX, bytes_view, field_view, header_views, record_view
 from tools.console.search_arguments import selection_of, until_of
 from tools.console.session import Session
 from tools.http.arguments import INT32_MAX, Arguments, BadRequest
@@ -28,13 +28,15 @@ from tools.positions import AtOffset, Position, Since
 from tools.reports.record_filter import RecordFilter
 from tools.search.decoding import NOT_DECODED, DecodedRecord
 from tools.search.scan import offsets_within
+from tools.search.time_range import with_time_range
 
 #: The names that were released in this module stay importable.
 __all__ = ["RESULTS_MAX", "VALUE_BYTES_MAX", "RecordFilter", "bytes_view", "record_view"]
-__all__ += ["export", "long_value", "resend", "search", "send"]
+__all__ += ["duplicate", "export", "long_value", "search", "send"]
 
 #: The page shows at most this much of one value. The rest can be copied and downloaded.
 _SHOWN_BYTES_MAX: Final = 2**20
+_SHOWN_HEADER_BYTES_MAX: Final = 128 * 1024
 _EXPORT_BYTES_MAX: Final = 64 * 2**20
 _FETCH_BYTES_MAX: Final = 4 * 2**20
 _OFFLINE_NAMED_MAX: Final = 10
@@ -44,6 +46,7 @@ async def search(session: Session, arguments: Arguments) -> dict[str, Any]:
     """Return a page of matching records: those below `before`, from `cursor`, or else from the position `from`.
 
     The result's `cursor` continues the search, and its `before` goes back. That is None at the beginning of the logs.
+    If a step back was not finished in time, its result has `unread`: a `cursor` and a `before`, to be passed together.
     """
     topic = arguments.text("topic")
     wanted = selection_of(arguments)
@@ -67,9 +70,12 @@ async def search(session: Session, arguments: Arguments) -> dict[str, Any]:
         unconfirmed = {key: silent for key, silent in unconfirmed.items() if key.partition in numbers}
         beginnings, ends = await consumer.beginning_offsets(keys), await consumer.end_offsets(keys)
         high_watermarks = await uncommitted.end_offsets(keys)
-        scanner = Scanner(consumer, session.decoding, wanted, decodings_of(arguments))
-        until = await offsets_within(consumer, until_of(arguments), ends)
-        limits = {key: max(end, beginnings[key]) for key, end in until.items()}
+        until = until_of(arguments)
+        last, times = with_time_range(position, until, await offsets_within(consumer, until, ends), ends)
+        limits = {key: max(end, beginnings[key]) for key, end in last.items()}
+        # No record before its start is in a range of times.
+        lowest = await offsets_within(consumer, position, ends) if times and times.from_ms is not None else beginnings
+        scanner = Scanner(consumer, session.decoding, wanted, decodings_of(arguments), times)
         page = await _read_page(scanner, arguments, position, beginnings, limits)
         # An end that has moved meanwhile would look like an open transaction, so the stable ends are read last.
         has_gap = any(high_watermarks[key] > end for key, end in ends.items())
@@ -77,13 +83,17 @@ async def search(session: Session, arguments: Arguments) -> dict[str, Any]:
     warnings = [describe_offline(topic, offline)] if offline else []
     warnings += [describe_unconfirmed(unconfirmed)] if unconfirmed else []
     warnings += await _waits_for_store(session, page)
-    warnings += wanted.undecoded_notes()
-    cursor, has_older = arguments.offsets("cursor"), any(page.starts[key] > beginnings[key] for key in keys)
+    warnings += wanted.undecoded_notes() + (times.notes() if times else [])
+    cursor, has_older = arguments.offsets("cursor"), any(page.starts[key] > lowest[key] for key in keys)
+    is_step_back = bool(arguments.offsets("before")) or (position is None and not cursor)
+    unread = {"cursor": _by_number(page.cursor), "before": _by_number(page.ends)}
     return {
         "records": [match.view for match in sorted(page.matches)],
         "scanned": page.scanned.total(),
         "omitted": page.omitted,
         "remaining": page.remaining,
+        "unread": unread if is_step_back and page.remaining else None,
+        "later_unread": times.unread if times else 0,
         # An offline partition keeps its place.
         "cursor": cursor | _by_number(page.cursor),
         "before": arguments.offsets("before") | _by_number(page.starts) if has_older else None,
@@ -117,9 +127,12 @@ async def _read_page(
     def within_logs(offsets: Mapping[int, int]) -> Offsets:
         return {key: min(max(offsets.get(key.partition, 0), beginnings[key]), end) for key, end in ends.items()}
 
-    if before := arguments.offsets("before"):
+    before, cursor = arguments.offsets("before"), arguments.offsets("cursor")
+    if before and cursor:
+        return await scanner.resume(within_logs(cursor), within_logs(before))
+    if before:
         return await scanner.backward(beginnings, within_logs(before))
-    if cursor := arguments.offsets("cursor"):
+    if cursor:
         starts = within_logs(cursor)
     elif position is None:
         return await scanner.backward(beginnings, ends)
@@ -157,10 +170,13 @@ def producer_settings(session: Session) -> dict[str, Setting]:
 
 
 async def long_value(session: Session, arguments: Arguments) -> dict[str, Any]:
-    """Return a longer view of one record's value than a search does."""
+    """Return a longer view of one record's value and headers than a search does."""
     record = await record_at(session, arguments)
     [decoded] = await session.decoding.decode([record], decodings_of(arguments))
-    return {"value": field_view(record.value, decoded.value, _SHOWN_BYTES_MAX)}
+    return {
+        "value": field_view(record.value, decoded.value, _SHOWN_BYTES_MAX),
+        "headers": header_views(record, _SHOWN_HEADER_BYTES_MAX),
+    }
 
 
 async def export(session: Session, arguments: Arguments) -> dict[str, Any]:
@@ -248,13 +264,10 @@ async def send(session: Session, arguments: Arguments) -> dict[str, Any]:
     return written | ({"warning": "; ".join(warnings)} if warnings else {})
 
 
-async def resend(session: Session, arguments: Arguments) -> dict[str, Any]:
-    """Send the key, value and headers of a record to the topic `to`. In its own topic, it keeps its partition."""
-    topic = arguments.text("to")
-    await partition_count(session, topic)
+async def duplicate(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Append the key, value and headers of a record to its own partition."""
     record = await record_at(session, arguments)
-    partition = record.partition if topic == record.topic else None
-    return await _produce(session, topic, partition, record.key, record.value, record.headers)
+    return await _produce(session, record.topic, record.partition, record.key, record.value, record.headers)
 
 
 async def partition_count(session: Session, topic: str) -> int:

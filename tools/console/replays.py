@@ -1,8 +1,8 @@
 """The API for sending dead letters back to their origins, and for copying the matches of a search."""
 
 import asyncio
-from collections.abc import Sequence
-from contextlib import aclosing
+from collections.abc import AsyncIterator, Sequence
+from contextlib import aclosing, asynccontextmanager
 from dataclasses import replace
 from typing import Any
 
@@ -11,13 +11,14 @@ from client.consumer.record_reader import ConsumerRecord
 from cluster.diagnostics.printable import one_line
 from cluster.ids import format_uuid
 from tools.console.decoding import decodings_of
-from tools.console.records import record_at
+from tools.console.records import duplicate, record_at
 from tools.console.scans import Steps, StepTimer
 from tools.console.search_arguments import selection_of, start_of, until_of
 from tools.console.session import Session
 from tools.http.arguments import INT32_MAX, Arguments, BadRequest
 from tools.positions import AtOffset
 from tools.replay.editing import ValueEncoder, editable_text
+from tools.replay.originals import NoOriginal
 from tools.replay.plan import Group, Kind
 from tools.replay.replay import Choice, Edit, Replay, open_replay
 from tools.search.decoding import Outcome
@@ -41,15 +42,18 @@ async def send(session: Session, arguments: Arguments) -> dict[str, Any]:
 async def value_text(session: Session, arguments: Arguments) -> dict[str, Any]:
     """Return the whole value of a record as the text that `send_one` takes. The browser would round its numbers."""
     record = await record_at(session, arguments)
+    if record.value is None:
+        async with _open(session, arguments, Choice(topic=record.topic)) as run:
+            try:
+                record = await run.complete(record)
+            except NoOriginal as error:
+                raise BadRequest(str(error)) from None
     return {"text": editable_text(record, await _decoded_value(session, record))}
 
 
 async def send_one(session: Session, arguments: Arguments) -> dict[str, Any]:
     """Start a scan that sends one dead letter back. With `is_changed`, `value` is its new text."""
-    partition, offset = arguments.number("partition", high=INT32_MAX), arguments.number("offset")
-    choice = Choice(
-        topic=arguments.text("topic"), partitions=(partition,), start=AtOffset(offset), until=AtOffset(offset + 1)
-    )
+    choice = _one_record(arguments)
     text, encoder = arguments.text("value", "").encode(), ValueEncoder(session.registry)
 
     async def edit(records: Sequence[ConsumerRecord]) -> list[bytes]:
@@ -60,6 +64,44 @@ async def send_one(session: Session, arguments: Arguments) -> dict[str, Any]:
 
     steps = _steps(session, arguments, choice, sends=True, edit=edit if arguments.flag("is_changed") else None)
     return await session.scans.start(steps)
+
+
+async def resend(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Send one record to the topic `to`, and return its new place.
+
+    A record that was sent there before gets a `warning`. With `once`, the result has only that, and nothing is sent.
+    """
+    if (to := arguments.text("to")) == arguments.text("topic"):
+        # No replay sends to its own source, so the ledger needs no entry.
+        return await duplicate(session, arguments)
+    choice = replace(_one_record(arguments), to=to, uncommitted=True)
+    run = await _run(session, arguments, choice)
+    warning = {}
+    if run.plan.groups and not (run.sent or run.unsent or run.plan.blocked):
+        warning = {"warning": f"this record was sent to {to} before"}
+        if arguments.flag("once"):
+            return warning
+        run = await _run(session, arguments, replace(choice, repeats=True))
+    if (written := run.last_written) is None:
+        problems = [*run.problems, *(each.obstacle for each in run.plan.groups if each.obstacle)]
+        raise BadRequest(problems[0] if problems else f"{choice.topic} no longer has a record there -> search again")
+    return {"partition": written.partition, "offset": written.offset, "notes": run.notes} | warning
+
+
+async def _run(session: Session, arguments: Arguments, choice: Choice) -> Replay:
+    async with _open(session, arguments, choice) as run:
+        for phase in run.survey(), run.send():
+            async with aclosing(phase):
+                async for _ in phase:
+                    pass
+    return run
+
+
+def _one_record(arguments: Arguments) -> Choice:
+    partition, offset = arguments.number("partition", high=INT32_MAX), arguments.number("offset")
+    return Choice(
+        topic=arguments.text("topic"), partitions=(partition,), start=AtOffset(offset), until=AtOffset(offset + 1)
+    )
 
 
 async def _decoded_value(session: Session, record: ConsumerRecord) -> Outcome:
@@ -78,14 +120,19 @@ def _choice_of(arguments: Arguments) -> Choice:
     )
 
 
+@asynccontextmanager
+async def _open(session: Session, arguments: Arguments, choice: Choice) -> AsyncIterator[Replay]:
+    async with open_replay(session.config_for({**PRODUCER_KEYS, **CONSUMER_KEYS}), session.decoding, choice) as run:
+        if arguments.has("topic_id") and arguments.text("topic_id") != format_uuid(run.source.topic_id):
+            raise BadRequest(f"{choice.topic} was deleted and created again -> load the page again")
+        yield run
+
+
 async def _steps(
     session: Session, arguments: Arguments, choice: Choice, *, sends: bool, edit: Edit | None = None
 ) -> Steps:
     timer = StepTimer()
-    async with open_replay(session.config_for({**PRODUCER_KEYS, **CONSUMER_KEYS}), session.decoding, choice) as run:
-        topic_id = format_uuid(run.source.topic_id)
-        if arguments.text("topic_id", topic_id) != topic_id:
-            raise BadRequest(f"{choice.topic} was deleted and created again -> load the page again")
+    async with _open(session, arguments, choice) as run:
         for phase in (run.survey(), run.send(edit)) if sends else (run.survey(),):
             async with aclosing(phase):
                 async for _ in phase:
@@ -94,10 +141,11 @@ async def _steps(
                         timer.restart()
     yield _progress(run) | {
         "is_done": True,
-        "topic_id": topic_id,
+        "topic_id": format_uuid(run.source.topic_id),
         "ends": {key.partition: end for key, end in run.ends.items()},
         "groups": list(map(_group_view, run.plan.groups)),
-        "notes": run.notes,
+        "notes": run.notes + run.problems,
+        "problems": run.problems,
     }
 
 

@@ -6,6 +6,7 @@ import heapq
 from collections import Counter
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
+from itertools import islice
 from operator import itemgetter
 from typing import Any, Final
 
@@ -30,6 +31,7 @@ from tools.search.counts import ValueCounts
 from tools.search.decoding import Match
 from tools.search.latest import LatestTable, TableTooLarge
 from tools.search.scan import Scan, bounds, open_transaction_notes
+from tools.search.selection import Selection
 
 _ROWS_SHOWN: Final = 200
 _CELL_CHARS_MAX: Final = 300
@@ -56,6 +58,21 @@ class _Search:
             matches = await self._decoding.select(records, self._wanted, self.decodings)
             self.matches += len(matches)
             yield records, matches
+
+    async def fill(self, table: LatestTable[ConsumerRecord]) -> AsyncIterator[None]:
+        def add(records: Sequence[ConsumerRecord], matches: Sequence[Match]) -> None:
+            numbers = {match.number for match in matches}
+            for number, record in enumerate(records):
+                size_bytes = len(record.value or b"") + sum(len(name) + len(it or b"") for name, it in record.headers)
+                table.add(record, record if number in numbers else None, size_bytes)
+
+        async for records, matches in self.batches():
+            try:
+                await asyncio.to_thread(add, records, matches)
+            except TableTooLarge as error:
+                raise BadRequest(str(error)) from None
+            self.matches = len(table)
+            yield
 
     def progress(self) -> dict[str, Any]:
         self.timer.restart()
@@ -89,10 +106,11 @@ async def _search(
             raise BadRequest("; ".join(notes))
         unconfirmed = {key: silent for key, silent in (await confirm_leaders(cluster, topics)).items() if key in keys}
         notes += [describe_unconfirmed(unconfirmed)] if unconfirmed else []
-        starts, ends = await bounds(consumer, keys, start_of(arguments), until_of(arguments))
+        starts, ends, times = await bounds(consumer, keys, start_of(arguments), until_of(arguments))
+        notes += times.notes() if times else []
         if not uncommitted:
             notes += await open_transaction_notes(Admin(cluster=cluster), consumer, ends)
-        yield _Search(session, arguments, Scan(consumer, starts, ends), topic_ids, notes)
+        yield _Search(session, arguments, Scan(consumer, starts, ends, times), topic_ids, notes)
 
 
 async def advance(session: Session, arguments: Arguments) -> dict[str, Any]:
@@ -169,24 +187,36 @@ async def count(session: Session, arguments: Arguments) -> dict[str, Any]:
 
 
 async def export(session: Session, arguments: Arguments) -> dict[str, Any]:
-    """Start a scan whose steps have the `text` of all matches, as `consume` prints it with --json or --csv."""
+    """Start a scan whose steps have the `text` of all matches, as `consume` prints it with --json, --csv, --latest."""
     is_csv = arguments.choice("format", ("jsonl", "csv")) == "csv"
     csv = CsvFormat(split_paths(arguments.text("columns", "")) if is_csv else ())
+    table = LatestTable[ConsumerRecord](_TABLE_BYTES_MAX) if arguments.flag("latest") else None
 
     def render(matches: Sequence[Match]) -> bytes:
         return b"".join(
             csv.render(it.applied_to(record)) if is_csv else it.json_line(record) for _, record, it in matches
         )
 
+    async def exported(search: _Search) -> AsyncIterator[Sequence[Match]]:
+        if table is None:
+            async for _, matches in search.batches():
+                yield matches
+            return
+        async for _ in search.fill(table):
+            yield ()
+        rows = iter(table.rows())
+        while records := list(islice(rows, _ROWS_SHOWN)):
+            yield await session.decoding.select(records, Selection(), search.decodings)
+
     async def steps() -> Steps:
         text = bytearray(csv.header if is_csv else b"")
-        async with _search(session, arguments, uncommitted=arguments.flag("uncommitted")) as search:
-            async for _, matches in search.batches():
+        async with _search(session, arguments, uncommitted=table is None and arguments.flag("uncommitted")) as search:
+            async for matches in exported(search):
                 text += await asyncio.to_thread(render, matches)
                 if search.timer.is_due or len(text) >= _EXPORT_BYTES_PER_STEP:
                     yield search.progress() | {"text": text.decode()}
                     text.clear()
-        yield search.result(csv.columns.notes()) | {"text": text.decode()}
+        yield search.result(csv.columns.notes() + ([] if table is None else table.notes())) | {"text": text.decode()}
 
     return await session.scans.start(steps())
 
@@ -197,26 +227,16 @@ async def latest(session: Session, arguments: Arguments) -> dict[str, Any]:
     if arguments.has("topics"):
         raise BadRequest("a table has one topic -> omit topics")
 
-    def add(records: Sequence[ConsumerRecord], matches: Sequence[Match]) -> None:
-        numbers = {match.number for match in matches}
-        for number, record in enumerate(records):
-            size_bytes = len(record.value or b"") + sum(len(name) + len(it or b"") for name, it in record.headers)
-            table.add(record, record if number in numbers else None, size_bytes)
-
     async def steps() -> Steps:
         async with _search(session, arguments, uncommitted=False) as search:
-            async for records, matches in search.batches():
-                try:
-                    await asyncio.to_thread(add, records, matches)
-                except TableTooLarge as error:
-                    raise BadRequest(str(error)) from None
-                search.matches = len(table)
+            async for _ in search.fill(table):
                 if search.timer.is_due:
                     yield search.progress()
         first = await asyncio.to_thread(heapq.nsmallest, _ROWS_SHOWN, table.rows(), lambda it: (it.key, it.partition))
         decoded = await session.decoding.decode(first, search.decodings)
         views = [record_view(record, it) | _history(record) for record, it in zip(first, decoded, strict=True)]
-        yield search.result(table.notes()) | {"records": views, "topic_id": search.topic_ids[topic]}
+        found = {"records": views, "topic_id": search.topic_ids[topic], "headline": table.describe()}
+        yield search.result(table.notes()) | found
 
     return await session.scans.start(steps())
 

@@ -1,35 +1,57 @@
 """Reads the headers with which share groups, Spring, Kafka Connect and Kafka Streams mark a dead letter. No I/O."""
 
 import re
+from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from client.consumer.record_reader import ConsumerRecord
 from cluster.ids import TopicPartition
 from cluster.records.record import Headers
 
-_ERROR_CHARS_MAX: Final = 300
+_ERROR_CHARS_MAX: Final = 1000
 _TOPIC_CHARS_MAX: Final = 250
 #: The UUIDs and numbers in an error, which differ between records that failed for one reason.
 _IDS: Final = re.compile(r"\b(?:[0-9a-fA-F]{8}(?:-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}|[0-9]+)\b")
+#: What Spring writes before the message of the cause.
+_LISTENER: Final = re.compile(rb"\A(?:Listener (?:method '[^']*' threw exception|failed); )+")
 
 
 class _Convention(NamedTuple):
-    #: All its headers begin with this.
+    #: The headers that are read begin with this.
     prefix: str
     #: What stands between the prefix and `topic`, `partition` and `offset`.
     infix: str
     #: The parts of the error. Each is the first of its headers that the record has.
     error: tuple[tuple[str, ...], ...]
     has_binary_numbers: bool = False
+    #: The beginnings of all headers that the writer adds, unless that is the prefix.
+    added: tuple[str, ...] = ()
 
 
 _SHARE_GROUP: Final = _Convention("__dlq.errors.", "", (("exception", "message"),))
+_SPRING_ERROR: Final = (
+    ("exception-cause-fqcn", "exception-fqcn", "key-exception-fqcn"),
+    ("exception-message", "key-exception-message"),
+)
+#: With `retry_topic-attempts`, a record that is sent back would get no further retries.
+_SPRING_ADDED: Final = ("kafka_dlt-", "kafka_original-", "kafka_exception-", "kafka_key-exception-", "retry_topic-")
 _CONVENTIONS: Final = (
     _SHARE_GROUP,
-    _Convention("kafka_dlt-", "original-", (("exception-cause-fqcn", "exception-fqcn"), ("exception-message",)), True),
+    # DeadLetterPublishingRecoverer, and @RetryableTopic.
+    _Convention("kafka_dlt-", "original-", _SPRING_ERROR, True, _SPRING_ADDED),
+    _Convention("kafka_", "original-", _SPRING_ERROR, True, _SPRING_ADDED),
     _Convention("__connect.errors.", "", (("exception.class.name",), ("exception.message",))),
     _Convention("__streams.errors.", "", (("exception",), ("message",))),
 )
+
+
+class OriginLog(NamedTuple):
+    """The log that had the record when Blumfeld's share group gave the record up."""
+
+    cluster_id: str
+    topic_id: str
+    #: A record of a later epoch was written after the dead letter.
+    leader_epoch: int
 
 
 class DeadLetter(NamedTuple):
@@ -37,19 +59,28 @@ class DeadLetter(NamedTuple):
 
     origin: TopicPartition
     offset: int
-    #: The beginning of the error's first line.
+    #: The beginning of the error's first line, without the signature of Spring's listener.
     error: str
     #: The share group that gave the record up, or None for another kind of dead letter.
     share_group: str | None
-    header_prefix: str
+    header_prefixes: tuple[str, ...]
+    whole_error: bytes = b""
+    log: OriginLog | None = None
 
     @property
     def error_pattern(self) -> str:
         """The error with `#` in place of its numbers."""
         return _IDS.sub("#", self.error)
 
+    def has_error(self, part: str) -> bool:
+        """Return whether the error has this text, as it is shown or anywhere in its whole text."""
+        if part in self.error or part in self.error_pattern:
+            return True
+        whole = self.whole_error.decode(errors="replace")
+        return part in whole or ("#" in part and part in _IDS.sub("#", whole))
+
     def own_headers(self, record: ConsumerRecord) -> Headers:
-        return tuple(header for header in record.headers if not header[0].startswith(self.header_prefix))
+        return tuple(header for header in record.headers if not header[0].startswith(self.header_prefixes))
 
     def lacks_copy(self, record: ConsumerRecord) -> bool:
         """Return whether the dead letter only names its record."""
@@ -59,7 +90,7 @@ class DeadLetter(NamedTuple):
 def dead_letter_of(record: ConsumerRecord) -> DeadLetter | None:
     """Return None if no header names an origin."""
     headers = dict(record.headers)
-    for convention in _CONVENTIONS:
+    for convention in _CONVENTIONS if headers else ():
         prefix, place = convention.prefix, convention.prefix + convention.infix
         if not (topic := headers.get(f"{place}topic")):
             continue
@@ -67,12 +98,22 @@ def dead_letter_of(record: ConsumerRecord) -> DeadLetter | None:
             _number(headers.get(place + name) or b"", size_bytes if convention.has_binary_numbers else None)
             for name, size_bytes in (("partition", 4), ("offset", 8))
         )
-        parts = (next(filter(None, (headers.get(prefix + name) for name in names)), b"") for names in convention.error)
-        error = b": ".join(filter(None, parts))[:_ERROR_CHARS_MAX].decode(errors="replace").partition("\n")[0].strip()
-        group = (headers.get(f"{prefix}group") or b"").decode(errors="replace") if convention is _SHARE_GROUP else None
+        found = (next(filter(None, (headers.get(prefix + name) for name in names)), b"") for names in convention.error)
+        parts = list(filter(None, found))
+        shown = b": ".join(_LISTENER.sub(b"", part) for part in parts)
+        error = shown[:_ERROR_CHARS_MAX].decode(errors="replace").partition("\n")[0].strip()
         origin = TopicPartition(topic[:_TOPIC_CHARS_MAX].decode(errors="replace"), partition)
-        return DeadLetter(origin, offset, error, group, prefix)
+        group, log = _share_group(headers) if convention is _SHARE_GROUP else (None, None)
+        return DeadLetter(origin, offset, error, group, convention.added or (prefix,), b": ".join(parts), log)
     return None
+
+
+def _share_group(headers: Mapping[str, bytes | None]) -> tuple[str, OriginLog | None]:
+    group, cluster_id, topic_id, epoch = (
+        headers.get(_SHARE_GROUP.prefix + name) or b"" for name in ("group", "cluster.id", "topic.id", "leader.epoch")
+    )
+    log = OriginLog(cluster_id.decode(errors="replace"), topic_id.decode(errors="replace"), _number(epoch, None))
+    return group.decode(errors="replace"), log if log.topic_id and log.leader_epoch >= 0 else None
 
 
 def _number(data: bytes, binary_size: int | None) -> int:

@@ -3,25 +3,55 @@
 from client.consumer.consumer import Consumer
 from client.consumer.record_reader import ConsumerRecord
 from cluster.errors import ErrorCode, KafkaError
-from cluster.ids import TopicPartition
+from cluster.ids import TopicPartition, format_uuid
+from tools.replay.dead_letters import DeadLetter
 from tools.search.scan import Scan
 
 
-async def read_original(
-    consumer: Consumer, partition: TopicPartition, offset: int, given_up_ms: int, timeout_ms: int
-) -> ConsumerRecord | None:
-    """Return None if the record was deleted. Raises KafkaError."""
+class NoOriginal(Exception):
+    """The original cannot be read, or the record at its offset may be another. `is_gone` says that it is deleted."""
+
+    def __init__(self, letter: DeadLetter, problem: str, *, is_gone: bool = False) -> None:
+        topic, number = letter.origin
+        super().__init__(f"the dead letter has no copy, and {topic}/{number} at offset {letter.offset} {problem}")
+        self.is_gone = is_gone
+
+
+async def with_original(
+    consumer: Consumer, record: ConsumerRecord, letter: DeadLetter, cluster_id: str | None, timeout_ms: int
+) -> ConsumerRecord:
+    """Return the dead letter `record` with its original's key, value and headers. Raises NoOriginal and KafkaError."""
     try:
-        if partition.partition not in (await consumer.partitions_for(partition.topic)).partitions:
-            return None
-        starts, ends = await consumer.beginning_offsets([partition]), await consumer.end_offsets([partition])
+        topic = await consumer.partitions_for(letter.origin.topic)
+        exists = letter.origin.partition in topic.partitions
+        found = await _record_at(consumer, letter.origin, letter.offset, timeout_ms) if exists else None
     except KafkaError as error:
-        if error.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-            return None
-        raise
+        if error.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED:
+            raise NoOriginal(letter, "cannot be read by this user -> allow Read on that topic") from None
+        if error.code is not ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            raise
+        found = None
+    if found is None:
+        raise NoOriginal(letter, "no longer exists", is_gone=True)
+    cure = "if that record is the original, send it with Send again in the console"
+    # A mirror or a backup gives a topic another id, and its records other epochs.
+    if (log := letter.log) is not None and log.cluster_id == cluster_id:
+        if log.topic_id != format_uuid(topic.topic_id):
+            raise NoOriginal(letter, f"is in a topic that was created after the dead letter -> {cure}")
+        if found.leader_epoch > log.leader_epoch:
+            raise NoOriginal(letter, "no longer exists: the partition lost it, and used its offset again", is_gone=True)
+    elif found.timestamp > record.timestamp:
+        doubt = "has a later timestamp: its producer's clock was ahead, or it is another record"
+        raise NoOriginal(letter, f"{doubt} -> {cure}")
+    return record._replace(key=found.key, value=found.value, headers=(*record.headers, *letter.own_headers(found)))
+
+
+async def _record_at(
+    consumer: Consumer, partition: TopicPartition, offset: int, timeout_ms: int
+) -> ConsumerRecord | None:
+    starts, ends = await consumer.beginning_offsets([partition]), await consumer.end_offsets([partition])
     if not starts[partition] <= offset < ends[partition]:
         return None
     scan = Scan(consumer, {partition: offset}, {partition: offset + 1})
-    found = [record async for records in scan.batches(timeout_ms) for record in records]
-    # Compaction leaves gaps, and a topic that was created again has newer records at the same offsets.
-    return next((record for record in found if record.timestamp <= given_up_ms), None)
+    # Compaction leaves gaps.
+    return next(iter([record async for records in scan.batches(timeout_ms) for record in records]), None)

@@ -34,14 +34,14 @@ class Columns:
         self._unseen = dict(enumerate(paths))
         self._has_records = False
 
-    def cells(self, record: ConsumerRecord) -> list[str | None]:
+    def cells(self, record: ConsumerRecord, null: str | None = "null") -> list[str | None]:
         """Return the text at each path, or None if the record lacks the path."""
         content = content_of(record, self._parts)
-        cells = [None if (found := read(content)) is MISSING else as_text(found) for read in self._readers]
+        found = [read(content) for read in self._readers]
         if self._unseen:
-            self._unseen = {number: path for number, path in self._unseen.items() if cells[number] is None}
+            self._unseen = {number: path for number, path in self._unseen.items() if found[number] is MISSING}
         self._has_records = True
-        return cells
+        return [None if each is MISSING else null if each is None else as_text(each) for each in found]
 
     def notes(self) -> list[str]:
         unseen = self._unseen.values() if self._has_records else ()
@@ -72,7 +72,7 @@ class CsvFormat:
 
     def render(self, record: ConsumerRecord) -> bytes:
         """The caller has decoded the key and the value."""
-        cells = self.columns.cells(record) if self.columns.paths else [_stored_text(record.value)]
+        cells = self.columns.cells(record, null=None) if self.columns.paths else [_stored_text(record.value)]
         return csv_row([*map(str, record[: len(_PLACE)]), _stored_text(record.key), *cells])
 
 

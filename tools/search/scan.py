@@ -2,7 +2,7 @@
 
 import time
 from collections import Counter
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Sequence
 from itertools import groupby
 from operator import itemgetter
 from typing import Final
@@ -17,8 +17,8 @@ from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from tools.offset_search import offsets_at
 from tools.positions import AtOffset, Position
-
-Offsets = Mapping[TopicPartition, int]
+from tools.search.time_range import Offsets as Offsets
+from tools.search.time_range import TimeRange, with_time_range
 
 _POLL_MS: Final = 100
 _RECORDS_MAX: Final = 2000
@@ -27,12 +27,15 @@ _RECORDS_MAX: Final = 2000
 class Scan:
     """Takes over the consumer's assignment. Memory is bounded by the consumer's polls. Methods raise KafkaError."""
 
-    def __init__(self, consumer: Consumer, starts: Offsets, ends: Offsets) -> None:
-        self._consumer = consumer
+    def __init__(self, consumer: Consumer, starts: Offsets, ends: Offsets, times: TimeRange | None = None) -> None:
+        self._consumer, self.times = consumer, times
         self._starts, self._ends = dict(starts), dict(ends)
         #: The first offset of each partition that is not read yet.
         self.cursor = dict(starts)
         self.read: Counter[TopicPartition] = Counter()
+        #: How many records were left out for their timestamps, and those of the latest poll. They are not in `read`.
+        self._outside = 0
+        self._polled_outside: list[ConsumerRecord] = []
         self._unfinished = {partition for partition, offset in starts.items() if offset < ends[partition]}
         consumer.assign(self._unfinished)
         for partition in self._unfinished:
@@ -50,25 +53,37 @@ class Scan:
     @property
     def skipped(self) -> int:
         """The offsets without a record for this reader: compacted, deleted or aborted ones, and transaction markers."""
-        return sum(offset - self._starts[partition] for partition, offset in self.cursor.items()) - self.read.total()
+        passed = sum(offset - self._starts[partition] for partition, offset in self.cursor.items())
+        return passed - self.read.total() - self._outside
 
     def describe(self) -> str:
         parts = [f"read {count(self.read.total(), 'record')}"]
+        if self._outside:
+            parts.append(f"skipped {count(self._outside, 'record')} of other times")
         if skipped := self.skipped:
             parts.append(f"skipped {count(skipped, 'offset')} without a record")
         if remaining := self.remaining:
             parts.append(f"{count(remaining, 'offset')} not read")
+        if self.times is not None and self.times.unread:
+            parts.append(f"{count(self.times.unread, 'later offset')} not read")
         return ", ".join(parts)
 
     async def poll(self, timeout_ms: int = _POLL_MS, records_max: int = _RECORDS_MAX) -> list[ConsumerRecord]:
         """Return the next records, which may be none although the scan is not done."""
         records: list[ConsumerRecord] = []
+        self._polled_outside = []
         for place, run in groupby(await self._consumer.poll(timeout_ms, max_records=records_max), itemgetter(0, 1)):
             partition = TopicPartition(*place)
             end = self._ends[partition]
             within = [record for record in run if record.offset < end]
+            if (times := self.times) is not None:
+                timestamps = [record.timestamp for record in within]
+                if timestamps and not (times.has(min(timestamps)) and times.has(max(timestamps))):
+                    self._polled_outside += [record for record in within if not times.has(record.timestamp)]
+                    within = [record for record in within if times.has(record.timestamp)]
             self.read[partition] += len(within)
             records += within
+        self._outside += len(self._polled_outside)
         # The position also moves past transaction markers and aborted records.
         for partition in list(self._unfinished):
             self.cursor[partition] = min(await self._consumer.position(partition), self._ends[partition])
@@ -98,6 +113,7 @@ class Scan:
             partition = TopicPartition(record.topic, record.partition)
             self.cursor[partition] = record.offset
             self.read[partition] -= 1
+        self._outside -= sum(each.offset >= self.cursor[TopicPartition(*each[:2])] for each in self._polled_outside)
 
 
 async def offsets_within(consumer: Consumer, position: Position | None, ends: Offsets) -> dict[TopicPartition, int]:
@@ -115,12 +131,12 @@ async def offsets_within(consumer: Consumer, position: Position | None, ends: Of
 
 async def bounds(
     consumer: Consumer, partitions: list[TopicPartition], start: Position, until: Position | None
-) -> tuple[dict[TopicPartition, int], dict[TopicPartition, int]]:
-    """Return the starts and the ends for a scan. Raises KafkaError."""
+) -> tuple[Offsets, Offsets, TimeRange | None]:
+    """Return the starts, the ends and the times for a scan. Raises KafkaError."""
     beginnings, log_ends = await consumer.beginning_offsets(partitions), await consumer.end_offsets(partitions)
     starts = await offsets_within(consumer, start, log_ends)
-    ends = await offsets_within(consumer, until, log_ends)
-    return {partition: max(offset, beginnings[partition]) for partition, offset in starts.items()}, ends
+    ends, times = with_time_range(start, until, await offsets_within(consumer, until, log_ends), log_ends)
+    return {partition: max(offset, beginnings[partition]) for partition, offset in starts.items()}, ends, times
 
 
 async def open_transaction_notes(admin: Admin, consumer: Consumer, ends: Offsets) -> list[str]:

@@ -1,5 +1,6 @@
 """All filters of one search, with notes on what could make its result misleading. No I/O."""
 
+import json
 import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
@@ -15,6 +16,7 @@ if TYPE_CHECKING:
 
 #: A comparison or a JSONPath in place of `path=value`. It would look for a field such as `status!`, and find nothing.
 _NOT_A_FIELD: Final = re.compile(r"[$@][.\[]|[^=]*(?:[<>]|[!\s]=|==)")
+_BRACE: Final = ord("{")
 
 
 class Selection:
@@ -41,7 +43,7 @@ class Selection:
         # The cheap filters come first.
         tests: list[Callable[[ConsumerRecord], bool]] = []
         if exact_key is not None:
-            tests.append(lambda record: record.key == exact_key)
+            tests.append(self._key_test(exact_key))
         tests += [RecordFilter(key=each, ignores_case=ignores_case).matches for each in keys]
         tests += [RecordFilter(header=each, ignores_case=ignores_case).matches for each in headers if each]
         tests += [RecordFilter(text=each, ignores_case=ignores_case).matches for each in texts]
@@ -60,11 +62,17 @@ class Selection:
             "key": bool(exact_key is not None or keys or "key" in parts),
             "value": bool(texts or self._fields or "value" in parts),
         }
+        self._reads_key, self._reads_value = self._reads.values()
 
     def matches(self, record: ConsumerRecord) -> bool:
         """The caller has decoded the key and the value."""
-        for test in self._tests:  # noqa: SIM110 (a generator takes as long as a test)
+        for test in self._tests:
             if not test(record):
+                # Decoded text never begins with a zero byte.
+                if (self._reads_value and (data := record.value) and not data[0]) or (
+                    self._reads_key and (data := record.key) and not data[0]
+                ):
+                    self.counts["binary"] += 1
                 return False
         return True
 
@@ -90,11 +98,35 @@ class Selection:
             path, _, value = field.partition("=")
             if value.startswith(("'", '"')) and self.counts[f"field {path}"] and not self.counts[f"equal {field}"]:
                 notes.append(f"the quotation marks in {field} count as part of the value -> omit them")
+        if self.counts["key in object"] and not self.counts["equal key"]:
+            keys = count(self.counts["key in object"], "record")
+            notes.append(
+                f"no key is exactly that text, but the JSON key of {keys} contains it -> filter by a part of the key"
+            )
         return notes + (self._conditions.notes() if self._conditions else [])
 
     def undecoded_notes(self) -> list[str]:
-        records = count(number := self.counts["undecoded"], "record")
-        return [f"the filters saw only the stored bytes of {records}: {self.decoding_problem}"] if number else []
+        number, problem = self.counts["undecoded"], self.decoding_problem
+        if not number:
+            number = self.counts["binary"]
+            problem = "a zero byte begins a schema id or a long -> name the schema registry, or choose a decoding"
+        return [f"the filters saw only the stored bytes of {count(number, 'record')}: {problem}"] if number else []
+
+    def _key_test(self, key: bytes) -> Callable[[ConsumerRecord], bool]:
+        """A string with a schema is decoded as JSON, which has quotation marks."""
+        text, counts = key.decode(errors="surrogateescape"), self.counts
+        quoted = (json.dumps(text, ensure_ascii=is_ascii) for is_ascii in (False, True))
+        forms = (key, *{each.encode(errors="surrogateescape") for each in quoted})
+
+        def test(record: ConsumerRecord) -> bool:
+            if (found := record.key) in forms:
+                counts["equal key"] = 1
+                return True
+            if found and found[0] == _BRACE and key in found:
+                counts["key in object"] += 1
+            return False
+
+        return test
 
     def _field_test(self, field: str, ignores_case: bool) -> Callable[[ConsumerRecord], bool]:
         if _NOT_A_FIELD.match(field):

@@ -1,9 +1,13 @@
 """Records go out through `consume` and in through `produce --format`."""
 
 import asyncio
+import bz2
 import csv
+import gzip
 import io
 import json
+import lzma
+import zipfile
 
 import pytest
 from hypothesis import given
@@ -283,3 +287,55 @@ def test_a_last_row_of_totals_is_sent_with_a_warning(fake, run, rows, line):
     result = run("produce", "t", "--format", "csv", given="item,cents\n" + rows)
     warnings = [each.partition(" begins with ")[0] for each in result.stderr.splitlines()[:-1]]
     assert (result.exit_code, warnings) == (0, [f"warning: line {line}"] if line else [])
+
+
+def zipped(data):
+    with zipfile.ZipFile(content := io.BytesIO(), "w") as archive:
+        archive.writestr("xl/worksheets/sheet1.xml", data)
+    return content.getvalue()
+
+
+@pytest.mark.parametrize("name", ["a.csv.gz", "a.csv", "a.json", "-"])
+@pytest.mark.parametrize("pack", [gzip.compress, bz2.compress, lzma.compress, zipped])
+def test_packed_input_is_refused_unless_lines_are_asked_for(fake, run, tmp_path, monkeypatch, name, pack):
+    log, data = fake.add_topic("t").logs[0], pack(b"id\n7\n")
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / name).write_bytes(data)
+    refused = run("produce", "t", "--file", name, given=data)
+    assert (refused.exit_code, "the input is " in refused.stderr, log.end) == (1, True, 0)
+    assert run("produce", "t", "--file", name, "--format", "lines", given=data).exit_code == 0
+
+
+def test_an_export_loads_back_from_a_file_and_other_ways_of_loading_it_warn(fake, run, tmp_path):
+    source, copy, _ = (fake.add_topic(name).logs[0] for name in ("source", "copy", "other"))
+    run("produce", "source", "-k", ":", "--tombstones", given="a:1\nb:\n")
+    for style in ("json", "csv"):
+        (tmp_path / f"a.{style}").write_text(run("consume", "source", "--until", "end", f"--{style}").stdout)
+    run("produce", "copy", "--file", str(tmp_path / "a.json"))
+    assert copy.records() == source.records() == [(b"a", b"1"), (b"b", None)]
+    assert "choose the format json" in run("produce", "other", given=(tmp_path / "a.json").read_text()).stderr
+    assert "export JSON" in run("produce", "other", "--file", str(tmp_path / "a.csv")).stderr
+
+
+def test_the_flawed_lines_of_a_file_of_json_lines_are_counted(fake, run, tmp_path):
+    fake.add_topic("t")
+    (tmp_path / "a.jsonl").write_text('{"a": 1}\n{"a":\n2}\n')
+    assert "not JSON are sent as they are: 2 lines" in run("produce", "t", "--file", str(tmp_path / "a.jsonl")).stderr
+
+
+@pytest.mark.parametrize(
+    ("kind", "logical", "cell", "is_doubted"),
+    [
+        ("int", "date", "46023", True),
+        ("int", "date", "2026-01-01", False),
+        ("long", "timestamp-millis", "46023", True),
+        ("long", "timestamp-millis", "1767225600000", False),
+    ],
+)
+def test_a_number_that_may_be_the_date_of_a_spreadsheet_gets_one_warning(kind, logical, cell, is_doubted):
+    fields, warnings = [{"name": "at", "type": {"type": kind, "logicalType": logical}}], []
+    schema = SchemaText("AVRO", json.dumps({"type": "record", "name": "A", "fields": fields}))
+    types = ColumnTypes(schema, {}, warn=warnings.append)
+    for _ in range(2):
+        types.apply({"at": cell}, ["at"])
+    assert len(warnings) == is_doubted

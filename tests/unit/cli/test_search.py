@@ -7,6 +7,7 @@ import subprocess
 import sys
 from collections import Counter
 
+import duckdb
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
@@ -14,7 +15,7 @@ from hypothesis import strategies as st
 from cli.records import results, run_consume
 from cluster.records.record import ControlType, EndTxnMarker, NewRecord, build_batch, build_end_txn_marker
 from tests.unit.cli.test_consume import put
-from tools.search import counts
+from tools.search import counts, time_range
 
 ALL = ("--until", "end")
 
@@ -99,6 +100,45 @@ def test_the_table_has_no_outdated_deleted_or_keyless_record_and_a_limit(orders,
     monkeypatch.setattr(results, "TABLE_BYTES_MAX", 500)
     result = run("consume", "orders", "--latest")
     assert (result.exit_code, result.stdout, "add a filter" in result.stderr) == (1, "", True)
+
+
+def test_duckdb_sums_a_column_that_has_nulls(fake, run, tmp_path):
+    topic = fake.add_topic("t")
+    for value in ('{"n": 1.5}', '{"n": null}', '{"n": -4}', "{}"):
+        put(topic, 0, "k", value)
+    (tmp_path / "a.csv").write_bytes(run("consume", "t", *ALL, "--csv", "--columns", "n").stdout_bytes)
+    with duckdb.connect(config={"autoinstall_known_extensions": False}) as database:
+        assert database.execute("SELECT sum(n) FROM read_csv(?)", [str(tmp_path / "a.csv")]).fetchall() == [(-2.5,)]
+
+
+def test_a_table_says_that_a_key_is_in_two_partitions(fake, run):
+    topic = fake.add_topic("t", 2)
+    for partition, key, value in (0, "gone", "1"), (1, "gone", None), (0, "own", "1"), (0, "new", "1"), (1, "new", "2"):
+        put(topic, partition, key, value)
+    assert run("consume", "t", "--latest").stderr.startswith("4 rows, of which 3 may be outdated; read 5 records\n")
+
+
+def test_a_range_of_times_is_whole_or_its_summary_and_its_advice_name_the_rest(fake, run, monkeypatch):
+    fake.add_topic("t").logs[0].append(build_batch([NewRecord(None, b"v", ms, ()) for ms in (1, 9, 4, 2, 9, 5, 3)]))
+    search = ("consume", "t", "--grep", "v", "-f", "%T", "--from", "@3", "--until")
+    assert run(*search, "@6").stdout == "453"
+    assert (
+        run(*search, "@6", "-n", "1").stderr
+        == "1 match; read 1 record, skipped 3 records of other times, 2 offsets not read\n"
+    )
+    monkeypatch.setattr(time_range, "FURTHER_OFFSETS", 2)
+    monkeypatch.setattr(time_range, "FURTHER_OFFSETS_MIN", 2)
+    summary, warning = run(*search, "@6").stderr.splitlines()
+    assert summary == "1 match; read 1 record, skipped 1 record of other times, 4 later offsets not read"
+    assert run(*search, "end", "--where", warning.split("'")[1]).stdout == "453"
+
+
+@pytest.mark.parametrize(
+    ("key", "note"), [('{"id": "order-19"}', "the JSON key of 1 record contains"), ("\0\0\0\0\1order-19", "registry")]
+)
+def test_an_exact_key_that_misses_a_structured_key_names_the_cause(fake, run, key, note):
+    put(fake.add_topic("t"), 0, key, "v")
+    assert note in run("consume", "t", *ALL, "--exact-key", "order-19").stderr
 
 
 @pytest.mark.long

@@ -4,22 +4,19 @@ import { get } from "./api.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
 import { runScan, scanRunner } from "./scan.js";
-import { inUtc, searchForm, tabAddress } from "./search_form.js";
+import { inUtc, searchForm, tabAddress, visibleValues } from "./search_form.js";
 import { card, dialog, empty, field, link, notice, table, toast } from "./widgets.js";
 
 const FIELDS = ["until", "key", "text", "where", "ignore_case"];
 const CONSEQUENCE =
   "Each record gets the current time and loses the headers of its error. Every group of its topic reads it again.";
 
-const describeGone = ({ gone }) =>
-  gone > 0 && `${format.count(gone, "dead letter")} without a copy cannot be sent, as the original is deleted`;
-
 export function deadLettersTab({ show, signal, query }, topic) {
   const scans = scanRunner(signal, render);
   let values;
   let plan;
   let chosen;
-  let gone = false;
+  let problems = [];
   preview(query);
 
   async function preview(typed) {
@@ -33,6 +30,8 @@ export function deadLettersTab({ show, signal, query }, topic) {
   }
 
   function confirm() {
+    const searched = values;
+    if (visibleValues(searched) !== searched) return toast("The filters have changed, so choose the errors again");
     const { ends, topic_id, notes } = plan;
     const body = { ...inUtc(values), topic, ends, topic_id, kinds: [...chosen].map((group) => group.kind) };
     const totals = new Map();
@@ -53,7 +52,7 @@ export function deadLettersTab({ show, signal, query }, topic) {
     const result = await scans.run("Sending", "replay/send", body);
     if (!result) return;
     toast(`Sent ${format.count(result.sent, "record")} back`);
-    gone = describeGone(result);
+    problems = result.problems;
     preview(values);
   }
 
@@ -97,7 +96,7 @@ export function deadLettersTab({ show, signal, query }, topic) {
           ),
         searchForm({ topic, tab: "dead-letters", names: FIELDS, values, onsearch: preview }),
         scans.view(),
-        gone && notice("warn", gone),
+        problems.length > 0 && notice("warn", ...problems),
         plan &&
           (plan.groups.some((group) => group.destination)
             ? h("div.errors", table(["Error", "Origin", "#Waiting", "#Sent", "~#First waiting"], plan.groups.map(row)))
@@ -123,8 +122,7 @@ export async function repair(topic, { partition, offset, topic_id, origin }) {
     const result = await runScan("replay/send-one", { ...place, value, is_changed: editor.value !== shown });
     const [group] = result.groups;
     if (!group) throw new Error("The record is not committed, or no longer exists");
-    if (!result.sent)
-      throw new Error(group.obstacle || describeGone(result) || "This dead letter was sent back before");
+    if (!result.sent) throw new Error(group.obstacle || result.problems[0] || "This dead letter was sent back before");
     toast(`Sent back to ${origin}`);
   });
 }

@@ -102,9 +102,15 @@ export function jsonFields(text, paths) {
   if (!words) return null;
   return paths.map((path) => {
     const found = path.split(".").reduce(memberOf, words).join("");
-    return found.startsWith('"') ? found.slice(1, -1) : found || UNKNOWN;
+    return found.startsWith('"') ? stringOf(found) : found || UNKNOWN;
   });
 }
+
+/** Return the text of a JSON string. Characters that cannot be seen stay escaped. */
+const stringOf = (word) =>
+  JSON.parse(word).replace(/[\p{C}\p{Zl}\p{Zp}]/gu, (each) =>
+    each.replace(/./gs, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`),
+  );
 
 /** Return the words of one member of an object or array; none if it is missing. */
 function memberOf(words, name) {

@@ -1,16 +1,28 @@
 // A topic as a table: the newest value of each key.
 
 import { h } from "./dom.js";
-import * as format from "./format.js";
+import { matchActions } from "./matches.js";
 import { recordHeadings, recordRow } from "./record.js";
 import { scanRunner } from "./scan.js";
-import { columnsOf, decodingsOf, inUtc, isFiltered, searchForm } from "./search_form.js";
+import { columnsOf, decodingsOf, inUtc, isFiltered, searchForm, visibleValues } from "./search_form.js";
 import { card, empty } from "./widgets.js";
 
-const FIELDS = ["until", "partition", "key", "text", "where", "columns", "key_as", "value_as", "ignore_case"];
+const FIELDS = [
+  "until",
+  "partition",
+  "exact_key",
+  "key",
+  "text",
+  "where",
+  "columns",
+  "key_as",
+  "value_as",
+  "ignore_case",
+];
 
 export function latestTab({ show, signal, query }, topic) {
   const scans = scanRunner(signal, render);
+  const actions = matchActions(topic, signal, () => ({ ...visibleValues(values), latest: true }), render);
   let values;
   let result;
   load(query);
@@ -18,6 +30,7 @@ export function latestTab({ show, signal, query }, topic) {
   async function load(typed) {
     values = typed;
     result = null;
+    actions.clear();
     const found = await scans.run("Reading", "records/latest", { ...inUtc(typed), topic });
     if (!found) return;
     for (const record of found.records)
@@ -35,8 +48,9 @@ export function latestTab({ show, signal, query }, topic) {
     show(
       card(
         "The newest value of each key",
-        result && h("span.muted", `${format.count(result.matches, "key")}${first}`),
+        [result && h("span.muted", `${result.headline}${first}`), actions.exportButtons()],
         searchForm({ topic, tab: "latest", names: FIELDS, values, onsearch: load }),
+        actions.view(),
         scans.view(),
         result && (records.length > 0 ? recordHeadings(columns) : empty("No keys", advice)),
         h(

@@ -7,7 +7,7 @@ import { scanRunner } from "./scan.js";
 import { inUtc } from "./search_form.js";
 import { changeButton, dialog, field, notice, table, toast } from "./widgets.js";
 
-/** `valuesNow` returns the values of the present search. Without a `topic`, those name the topics. */
+/** `valuesNow` returns the values that the form shows. Without a `topic`, those name the topics. */
 export function matchActions(topic, signal, valuesNow, render) {
   const scans = scanRunner(signal, render);
   /** The result of the latest action, as a function that renders it. */
@@ -32,7 +32,7 @@ export function matchActions(topic, signal, valuesNow, render) {
     const result = await run("Exporting", "records/export-all", { ...request(), format: extension }, keep);
     if (!result) return;
     save(`${topic ?? "matches"}.${extension}`, new Blob(parts));
-    toast(`Exported ${format.count(result.matches, "record")}`);
+    toast(`Exported ${format.count(result.matches, "record")}${result.notes.length > 0 ? "; see the warning" : ""}`);
   }
 
   async function count() {
@@ -59,6 +59,7 @@ export function matchActions(topic, signal, valuesNow, render) {
     const sum = (name) => plan.groups.reduce((total, group) => total + group[name], 0);
     const obstacle = plan.groups.find((group) => group.obstacle)?.obstacle;
     async function copy() {
+      if (JSON.stringify({ ...request(), to }) !== JSON.stringify(body)) return previewCopy(to);
       const result = await run("Copying", "replay/send", { ...body, ends: plan.ends, topic_id: plan.topic_id });
       if (result) toast(`Copied ${format.count(result.sent, "record")} to ${to}`);
     }
@@ -92,11 +93,16 @@ export function matchActions(topic, signal, valuesNow, render) {
     });
   }
 
+  const exportButtons = () => [
+    h("button", { onclick: () => exportAll("jsonl"), title: "All matches, as JSON Lines" }, "Export"),
+    h("button", { onclick: () => exportAll("csv"), title: "All matches, with the Columns" }, "Export CSV"),
+  ];
+
   return {
+    exportButtons,
     buttons: () => [
       h("button", { onclick: askForPath }, "Count by"),
-      h("button", { onclick: () => exportAll("jsonl"), title: "All matches, as JSON Lines" }, "Export"),
-      h("button", { onclick: () => exportAll("csv"), title: "All matches, with the Columns" }, "Export CSV"),
+      exportButtons(),
       topic && changeButton("Copy to", askForTopic),
     ],
     view: () => scans.view() && h("div.stack.outcome", { "data-key": "outcome" }, scans.view(), outcome?.()),

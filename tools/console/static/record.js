@@ -7,7 +7,7 @@ import { h } from "./dom.js";
 import * as format from "./format.js";
 import { typeName, versionLink } from "./schema_text.js";
 import { tabAddress } from "./search_form.js";
-import { changeButton, copy, dialog, field, toast } from "./widgets.js";
+import { changeButton, checkbox, copy, dialog, field, notice, toast } from "./widgets.js";
 
 const PREVIEW_LENGTH = 240;
 
@@ -55,16 +55,21 @@ export function recordRow(topic, record, columns, render) {
   }
 
   function resend() {
+    const toOrigin = record.origin ? ` On the way to ${record.origin}, it loses the headers of its error.` : "";
     const fields = [
-      h("p.muted", "The key, the value and the headers stay as they are. The record gets the current time."),
+      h("p.muted", `The record keeps its key, value and headers, and gets the current time.${toOrigin}`),
       field("Topic", h("input", { name: "to", value: record.origin ? "" : topic, required: true })),
     ];
-    dialog(`Send ${topic}/${partition} @ ${offset} again`, "Send", fields, async ({ to }) => {
-      const written = await post("record/resend", { topic, topic_id, partition, offset, to });
-      toast(`Written to ${to}, partition ${written.partition}, at offset ${written.offset}`);
+    dialog(`Send ${topic}/${partition} @ ${offset} again`, "Send", fields, async ({ to, repeats }) => {
+      const result = await post("record/resend", { topic, topic_id, partition, offset, to, once: repeats !== true });
+      if (result.offset == null)
+        return h("div", notice("warn", result.warning), checkbox("Send it once more", { name: "repeats" }));
+      const notes = [result.warning, ...(result.notes ?? [])].filter(Boolean);
+      toast([`Written to ${to}, partition ${result.partition}, at offset ${result.offset}`, ...notes].join("; "));
     });
   }
 
+  const isShortened = record.value?.truncated || record.headers.some((header) => header.value?.truncated);
   const omittedHeaders = record.header_count - record.headers.length;
   return h(
     "details.record",
@@ -78,14 +83,14 @@ export function recordRow(topic, record, columns, render) {
         "span.columns",
         cells(record.value, columns).map((cell) => h("code", cell)),
       ),
-      h("span.muted", format.bytes((record.key?.size ?? 0) + (record.value?.size ?? 0))),
+      h("span.muted", format.bytes((record.key?.size ?? 0) + (record.value?.size ?? 0) + record.header_size)),
     ),
     record.isOpen &&
       h(
         "div.stack",
         h(
           "div.tools",
-          record.value?.truncated && !record.isLong && action("Show more", showMore),
+          isShortened && !record.isLong && action("Show more", showMore),
           record.value && [action("Copy value", copyValue), action("Download value", downloadValue)],
           action("Copy record", async () => copy(await line(), "the record")),
           changeButton("Send again", resend),

@@ -6,7 +6,7 @@ import * as format from "./format.js";
 import { fileLoader } from "./load_file.js";
 import { matchActions } from "./matches.js";
 import { recordHeadings, recordRow } from "./record.js";
-import { ALL_FIELDS, columnsOf, decodingsOf, inUtc, isFiltered, searchForm } from "./search_form.js";
+import { ALL_FIELDS, columnsOf, decodingsOf, inUtc, isFiltered, searchForm, visibleValues } from "./search_form.js";
 import { card, changeButton, checkbox, dialog, empty, field, notice, pairs, toast } from "./widgets.js";
 
 /** When newer records arrive, the page keeps this many, and drops the oldest. */
@@ -25,7 +25,7 @@ export function recordsTab({ show, signal, query }, topic) {
   let showsForm = Object.keys(query).length > 0;
   /** What the form for a new record held the last time. */
   let lastSent = {};
-  const actions = matchActions(topic, signal, () => search.values, render);
+  const actions = matchActions(topic, signal, () => visibleValues(search.values), render);
   const loader = fileLoader(topic, signal, render, () => signal.aborted || startSearch(search.values));
 
   startSearch(query);
@@ -42,7 +42,7 @@ export function recordsTab({ show, signal, query }, topic) {
   /** Read once with `first`. With filters, go on with `next` while there are records left in its direction. */
   function runOn(current, first, next = first) {
     const wanted = current.found + MATCHES_WANTED;
-    const hasMore = () => (next === readOlder ? current.before : current.response?.remaining);
+    const hasMore = () => (next === readOlder ? current.before || unreadGap(current) : current.response?.remaining);
     return read(current, async () => {
       current.isRunningOn = isFiltered(current.values);
       await first(current);
@@ -90,23 +90,29 @@ export function recordsTab({ show, signal, query }, topic) {
       if (response.deleted) current.rows.push({ gap: `${format.count(response.deleted, "offset")} deleted unread` });
       if (response.omitted) current.rows.push({ gap: `${format.count(response.omitted, "record")} skipped` });
     }
-    current.response = response;
-    current.rows.push(...response.records);
+    // The gap holds what the first step has not read, and newer records begin after it.
+    const { unread, cursor } = response;
+    current.response = unread ? { ...response, cursor: { ...cursor, ...unread.before }, remaining: 0 } : response;
+    current.rows.push(...rowsOf(response));
     if (response.records.length > 0) dropOldest(current);
   }
 
   function dropOldest(current) {
     const dropped = current.rows.splice(0, Math.max(0, current.rows.length - RECORDS_MAX));
-    for (const { partition, offset } of dropped.filter(isRecord))
-      current.before = { ...current.before, [partition]: offset + 1 };
+    for (const row of dropped) {
+      const passed = isRecord(row) ? { [row.partition]: row.offset + 1 } : row.unread?.before;
+      if (passed) current.before = { ...current.before, ...passed };
+    }
     if (dropped.length > 0) current.olderMatches = 0;
   }
 
+  /** First finish a step that ran out of time. */
   async function readOlder(current) {
-    const response = await request(current, { before: current.before });
+    const gap = unreadGap(current);
+    const response = await request(current, gap?.unread ?? { before: current.before });
     if (!response) return;
-    const gap = response.remaining ? [{ gap: `${format.count(response.remaining, "offset")} not read in time` }] : [];
-    current.rows.unshift(...response.records, ...gap);
+    if (gap) return current.rows.splice(current.rows.indexOf(gap), 1, ...rowsOf(response));
+    current.rows.unshift(...rowsOf(response));
     Object.assign(current, { before: response.before, olderMatches: response.omitted });
   }
 
@@ -124,7 +130,7 @@ export function recordsTab({ show, signal, query }, topic) {
       checkbox("Follow", { onchange: (event) => (following = event.target.checked) }),
       actions.buttons(),
       loader.button(),
-      changeButton("Send record", sendRecord, "primary"),
+      changeButton("Send record", sendRecord),
     ];
     const newestFirst = isNewestFirst(values);
     const row = (each) => (isRecord(each) ? recordRow(topic, each, columns, render) : h("p.record-gap", each.gap));
@@ -168,7 +174,10 @@ export function recordsTab({ show, signal, query }, topic) {
           response ? progress(search, records.length) : busy && "Reading…",
           search.isRunningOn
             ? h("button", { "data-key": "stop", onclick: () => (search.isRunningOn = false) }, "Stop")
-            : [search.before && more("Older", readOlder), response?.remaining > 0 && more("Continue", readNewer)],
+            : [
+                unreadGap(search) ? more("Read the rest", readOlder) : search.before && more("Older", readOlder),
+                response?.remaining > 0 && more("Continue", readNewer),
+              ],
         ),
       ),
     );
@@ -229,23 +238,37 @@ export function recordsTab({ show, signal, query }, topic) {
 
 const isRecord = (row) => !row.gap;
 
+const unreadGap = ({ rows }) => rows.find((row) => row.unread);
+
+const rowsOf = ({ records, unread, remaining }) =>
+  unread ? [...records, { gap: `${format.count(remaining, "offset")} not read yet`, unread, remaining }] : records;
+
 const isNewestFirst = ({ from = "" }) => ["", "newest"].includes(from);
 
-function progress({ values, olderMatches, scanned, response, before }, shown) {
+function progress(search, shown) {
+  const { values, olderMatches, scanned, response, before } = search;
+  const remaining = response.remaining + (unreadGap(search)?.remaining ?? 0);
+  const reach = before ? "older records not read yet" : !remaining && "back to the beginning";
   return [
     isFiltered(values) && olderMatches
       ? `${format.number(shown)} of ${format.number(shown + olderMatches)} matches shown`
       : `${format.count(shown, "record")} shown`,
     isFiltered(values) && `${format.number(scanned)} read`,
-    response.remaining && `${format.count(response.remaining, "offset")} not read yet`,
-    isFiltered(values) && isNewestFirst(values) && (before ? "older records not read yet" : "back to the beginning"),
+    remaining && `${format.count(remaining, "offset")} not read yet`,
+    response.later_unread && `${format.count(response.later_unread, "later offset")} not read`,
+    isFiltered(values) && isNewestFirst(values) && reach,
   ]
     .filter(Boolean)
     .join(", ");
 }
 
-function emptyResult({ scanned, before, response }, newestFirst) {
+function emptyResult(search, newestFirst) {
+  const { scanned, before, response, latest, values } = search;
+  if (unreadGap(search)) return empty("The search is not finished", "Go on with Read the rest.");
+  if (scanned && before && newestFirst) return empty("The search is not finished", "Go on with Older.");
+  if (latest.warning) return empty("Nothing found, but the search is incomplete", "The warning says what it lacks.");
   if (scanned) return empty("No record matches", `Change the filters${before ? ", or search on with Older" : ""}.`);
+  if (values.until && !before) return empty("No records in this range", "Change From or Until.");
   if (!before) return empty("No records", "Tick Follow to wait for some.");
   return empty(
     newestFirst ? "No records among the newest offsets" : "No records from there on",

@@ -5,14 +5,14 @@ import * as format from "./format.js";
 import { matchActions } from "./matches.js";
 import { recordHeadings, recordRow } from "./record.js";
 import { scanRunner } from "./scan.js";
-import { ALL_FIELDS, columnsOf, decodingsOf, inUtc, searchForm } from "./search_form.js";
+import { ALL_FIELDS, columnsOf, decodingsOf, inUtc, searchForm, visibleValues } from "./search_form.js";
 import { card, empty, heading, link } from "./widgets.js";
 
 const FIELDS = ["topics", ...ALL_FIELDS.filter((name) => name !== "partition")];
 
 export function searchPage({ show, signal, query }) {
   const scans = scanRunner(signal, render);
-  const actions = matchActions(null, signal, () => current.values, render);
+  const actions = matchActions(null, signal, () => visibleValues(current.values), render);
   /** One search, with its latest step and the records that it has listed so far. */
   let current;
   start(query);

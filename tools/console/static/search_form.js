@@ -56,11 +56,23 @@ export const columnsOf = ({ columns = "" }) =>
 
 export const decodingsOf = ({ key_as = "", value_as = "" }) => ({ key_as, value_as });
 
+const typedValues = (form) => Object.fromEntries(Object.entries(valuesOf(form)).filter(([, value]) => value));
+
+/** Return `searched` if the form still shows those values. Otherwise search for the form's values, and return them. */
+export function visibleValues(searched) {
+  const form = document.querySelector("form[data-key=form]");
+  const typed = typedValues(form);
+  const isSame = ({ name }) => !name || String(typed[name] ?? "") === String(searched[name] ?? "");
+  if ([...form.elements].every(isSame)) return searched;
+  form.requestSubmit();
+  return typed;
+}
+
 /** A form with the fields `names`. With `isSecondary`, a phone hides it. */
 export function searchForm({ topic, tab, names, values, onsearch, isSecondary }) {
   const onsubmit = (event) => {
     event.preventDefault();
-    const typed = Object.fromEntries(Object.entries(valuesOf(event.target)).filter(([, value]) => value));
+    const typed = typedValues(event.target);
     history.pushState(null, "", tabAddress(topic, tab, typed));
     onsearch(typed);
   };
@@ -91,7 +103,7 @@ export function searchForm({ topic, tab, names, values, onsearch, isSecondary })
     h(
       "div.tools",
       shown(FLAGS).map(([name, label]) => checkbox(label, { name, checked: String(values[name]) === "true" })),
-      h("button", "Search"),
+      h("button.primary", "Search"),
     ),
   );
 }

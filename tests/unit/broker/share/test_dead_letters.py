@@ -11,6 +11,7 @@ from broker.share.settings import DeliverySettings
 from broker.share.window import GivenUp
 from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode
+from cluster.ids import ZERO_UUID
 from cluster.seams import Unavailable
 from cluster.wire.messages.produce import PartitionProduceResponse, ProduceResponse, TopicProduceResponse
 from tests.fakes.clocks import LoopClock
@@ -37,7 +38,7 @@ def finished_offsets(outcome):
             properties=LiveProperties(BrokerProperties.of({}), dict),
             clock=LoopClock(),
         )
-        source = SimpleNamespace(topic="orders", partition=0)
+        source = SimpleNamespace(topic="orders", partition=0, topic_id=ZERO_UUID, role=SimpleNamespace(leader_epoch=0))
         pending = [GivenUp(offset, delivery_count=5, is_rejected=False) for offset in (4, 7)]
         return await writer.write("workers", source, DeliverySettings(dead_letter_topic=TOPIC), pending)
 

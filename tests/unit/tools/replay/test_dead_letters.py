@@ -1,10 +1,13 @@
 """The headers of dead letters are read whatever they hold, and a plan stays small."""
 
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
 from client.consumer.record_reader import ConsumerRecord
+from tools.files.documents import JsonSplitter
+from tools.files.input_records import exported_record
 from tools.replay import plan
 from tools.replay.dead_letters import dead_letter_of
 
@@ -36,6 +39,29 @@ def test_each_convention_names_the_origin_and_the_error(letter):
     found = dead_letter_of(letter)
     assert (found.origin, found.offset, found.error_pattern) == (("jobs", 2), 7, "Late: order #")
     assert found.own_headers(letter) == (("trace", b"1"),)
+
+
+def test_the_dead_letters_of_the_real_spring_name_their_causes_and_lose_all_its_headers():
+    """The file is an export, with shortened stack traces. The listener of `bills` had @RetryableTopic, and that of
+    `orders` a DeadLetterPublishingRecoverer.
+    """
+    text, found = (Path(__file__).parent / "spring-kafka-3.3.10.jsonl").read_text(), []
+    for document in JsonSplitter().feed(text, is_last=True):
+        stored = record()._replace(headers=exported_record(document, keeps_partition=False, encoded=()).headers)
+        letter = dead_letter_of(stored)
+        assert letter.own_headers(stored) == (("trace", b"7"),)
+        found.append((letter.origin, letter.offset, letter.error_pattern))
+    causes = ("the payment service did not answer: Timeout", "card # is blocked")
+    assert found == [
+        ((topic, 0), offset, f"java.lang.IllegalStateException: {cause}")
+        for topic in ("bills", "orders")
+        for offset, cause in enumerate(causes)
+    ]
+
+
+def test_the_whole_error_is_searched():
+    letter = dead_letter_of(record("__streams.errors.", **PLACE, message=b"x" * 5000 + b"\nafter 7 ms"))
+    assert [letter.has_error(part) for part in ("after 7 ms", "after # ms", "after 8 ms")] == [True, True, False]
 
 
 @pytest.mark.parametrize(
