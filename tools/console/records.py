@@ -32,7 +32,7 @@ from tools.search.time_range import with_time_range
 
 #: The names that were released in this module stay importable.
 __all__ = ["RESULTS_MAX", "VALUE_BYTES_MAX", "RecordFilter", "bytes_view", "record_view"]
-__all__ += ["duplicate", "export", "long_value", "search", "send"]
+__all__ += ["export", "long_value", "resend", "search", "send"]
 
 #: The page shows at most this much of one value. The rest can be copied and downloaded.
 _SHOWN_BYTES_MAX: Final = 2**20
@@ -264,10 +264,16 @@ async def send(session: Session, arguments: Arguments) -> dict[str, Any]:
     return written | ({"warning": "; ".join(warnings)} if warnings else {})
 
 
-async def duplicate(session: Session, arguments: Arguments) -> dict[str, Any]:
-    """Append the key, value and headers of a record to its own partition."""
+async def resend(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Send the key, value and headers of a record to the topic `to`, without an entry in the ledger of replays.
+
+    In its own topic, the record keeps its partition.
+    """
+    topic = arguments.text("to")
+    await partition_count(session, topic)
     record = await record_at(session, arguments)
-    return await _produce(session, record.topic, record.partition, record.key, record.value, record.headers)
+    partition = record.partition if topic == record.topic else None
+    return await _produce(session, topic, partition, record.key, record.value, record.headers)
 
 
 async def partition_count(session: Session, topic: str) -> int:

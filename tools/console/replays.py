@@ -11,7 +11,8 @@ from client.consumer.record_reader import ConsumerRecord
 from cluster.diagnostics.printable import one_line
 from cluster.ids import format_uuid
 from tools.console.decoding import decodings_of
-from tools.console.records import duplicate, record_at
+from tools.console.records import record_at
+from tools.console.records import resend as resend_without_entry
 from tools.console.scans import Steps, StepTimer
 from tools.console.search_arguments import selection_of, start_of, until_of
 from tools.console.session import Session
@@ -73,7 +74,7 @@ async def resend(session: Session, arguments: Arguments) -> dict[str, Any]:
     """
     if (to := arguments.text("to")) == arguments.text("topic"):
         # No replay sends to its own source, so the ledger needs no entry.
-        return await duplicate(session, arguments)
+        return await resend_without_entry(session, arguments)
     choice = replace(_one_record(arguments), to=to, uncommitted=True)
     run = await _run(session, arguments, choice)
     warning = {}
