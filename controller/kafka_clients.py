@@ -11,6 +11,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Final, cast
 
+from cluster.config.zookeeper import status_responses
 from cluster.errors import ErrorCode
 from cluster.wire.frames import FrameError, NeedMore, find_frame
 from cluster.wire.headers import encode_response
@@ -24,8 +25,7 @@ REFUSAL: Final = (
     "this is a controller's listener, which serves other nodes only: use --bootstrap-server with the address of a "
     "broker, which serves all admin requests"
 )
-_STATUS: Final = b"Zookeeper version: none, this is a Blumfeld controller\nMode: standalone\n"
-ZOOKEEPER_RESPONSES: Final = {b"ruok": b"imok", b"srvr": _STATUS, b"stat": _STATUS}
+_ZOOKEEPER_RESPONSES: Final = status_responses()
 #: Per-connection limits on received bytes and lifetime.
 _RECEIVED_BYTES_MAX: Final = 16 * 1024
 _LIFETIME_S: Final = 10.0
@@ -48,8 +48,8 @@ class KafkaClientRefusal(asyncio.Protocol):
         self._timer.cancel()
 
     def data_received(self, data: bytes) -> None:
-        if not self._received and data[:4] in ZOOKEEPER_RESPONSES:
-            self._transport.write(ZOOKEEPER_RESPONSES[data[:4]])
+        if not self._received and data[:4] in _ZOOKEEPER_RESPONSES:
+            self._transport.write(_ZOOKEEPER_RESPONSES[data[:4]])
             self._transport.close()
             return
         if not self._received:

@@ -42,17 +42,17 @@ COPY --chown=1000:0 deploy/kafka-scripts /etc/confluent/docker
 # The module for Rust writes its script into /opt/kafka.
 RUN install -d -m 775 -o 1000 -g 0 /opt/kafka && mkdir -p /etc/kafka/docker \
     && ln -s /etc/confluent/docker/run /etc/kafka/docker/ \
-    && ln -s /etc/confluent/docker/kafka-storage /etc/confluent/docker/zookeeper-server-start /usr/local/bin/ \
+    && ln -s /etc/confluent/docker/kafka-storage /usr/local/bin/ \
     && ln -s /etc/confluent/docker/run /usr/local/bin/start-kafka.sh
 # Stand-ins for Kafka's tools, under the names and paths that they have in other images.
 COPY deploy/kafka_tools /usr/local/lib/blumfeld/kafka_tools
 COPY deploy/kafka-tool /usr/local/lib/blumfeld/
 RUN cd /usr/local/lib/blumfeld && python -m compileall -q . && mkdir -p /opt/kafka/bin /opt/bitnami/kafka/bin \
-    && for name in $(python -c "from kafka_tools.__main__ import *; print(*TOOLS, *OTHERS)"); do \
-        for folder in /usr/bin /opt/kafka/bin /opt/bitnami/kafka/bin; do \
-            ln -s "$PWD/kafka-tool" "$folder/$name" && ln -s "$PWD/kafka-tool" "$folder/$name.sh" || exit 1; \
-        done; \
-    done
+    && link() { for at in /usr/bin /opt/kafka/bin /opt/bitnami/kafka/bin; do \
+        ln -s "$1" "$at/$2" && ln -s "$1" "$at/$2.sh" || exit 1; done; } \
+    && for name in kafka-server-start zookeeper-server-start; do link "/etc/confluent/docker/$name" "$name"; done \
+    && names=$(python -c "from kafka_tools.__main__ import *; print(*TOOLS, *OTHERS)") \
+    && for name in $names; do link "$PWD/kafka-tool" "$name"; done
 
 ENV LANG=C.UTF-8 HOME=/tmp KAFKA_HOME=/opt/kafka PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1
 USER 1000:1000

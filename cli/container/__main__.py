@@ -83,7 +83,6 @@ def run_registry() -> int:
 
 def run_node() -> int:
     """Run the container's node and return the exit code."""
-    import subprocess
     from dataclasses import replace
 
     from cli.container.settings import (
@@ -95,9 +94,10 @@ def run_node() -> int:
         unused_settings,
     )
     from cli.container.waiting import report_waiting
-    from cli.container.zookeeper import wait_for_controller
+    from cli.container.zookeeper import wait_for_voters
     from cluster.config.node import node_config
     from cluster.config.properties import BrokerProperties
+    from cluster.config.quorum import VOTERS
     from cluster.config.values import ConfigError
     from node.runtime.broker_directories import has_several_disks
     from node.runtime.logs import set_up_logging
@@ -124,20 +124,29 @@ def run_node() -> int:
             file.write(
                 f"{endpoint.host}\n{endpoint.port}\n{checked_id}\n{readiness_file if config.is_broker else ''}\n"
             )
-        if settings.controller is not None:
+        values = {**settings.node.values, _READINESS_KEY: readiness_file}
+        if settings.zookeeper_servers:
             set_up_logging(f"node-{config.node_id}", config)
-            wait_for_controller(settings.controller, settings.single_node_cure, report_waiting)
+            values[VOTERS] = wait_for_voters(settings.zookeeper_servers, settings.single_node_cure, report_waiting)
         has_set_up = bool(settings.topics or settings.cluster_defaults) and plaintext_endpoint is not None
         is_first = has_set_up and not os.path.exists(os.path.join(config.log_dir, TOPICS_CREATED_FILE))
         report_waiting("the topics of KAFKA_CREATE_TOPICS and their defaults are not set up yet" if is_first else None)
         if has_set_up:
-            # This child exits on its own. The node's supervisor reaps it along with its other children.
-            subprocess.Popen([sys.executable, "-P", "-m", f"{__package__}.topics"])
-        node = replace(settings.node, values={**settings.node.values, _READINESS_KEY: readiness_file})
-        return serve_settings(replace(node, warnings=(*node.warnings, *unused_settings(settings, config))))
+            _start_helper("topics")
+        if settings.ensemble_port is not None:
+            _start_helper("ensemble_port", str(settings.ensemble_port), str(bind.port), values[VOTERS])
+        warnings = (*settings.node.warnings, *unused_settings(settings, config))
+        return serve_settings(replace(settings.node, values=values, warnings=warnings))
     except (ConfigError, OSError) as error:
         print(f"Error: this node cannot start: {error}", file=sys.stderr)
         return 1
+
+
+def _start_helper(module: str, *arguments: str) -> None:
+    """The node's supervisor reaps this process along with its other children."""
+    import subprocess
+
+    subprocess.Popen([sys.executable, "-P", "-m", f"{__package__}.{module}", *arguments])
 
 
 if __name__ == "__main__":

@@ -31,6 +31,7 @@ from cluster.config.container import (
 from cluster.config.image_security import files_to_read, is_security_variable
 from cluster.config.node import NodeConfig
 from cluster.config.properties import parse_properties
+from cluster.config.quorum import VOTERS
 from cluster.config.values import ConfigError
 from cluster.ids import Endpoint
 from cluster.structures.value_class import value_class
@@ -38,6 +39,8 @@ from node.runtime.settings import Settings, read_settings
 
 #: This file in the log directory says that the topics of the list were once created.
 TOPICS_CREATED_FILE: Final = "topics.created"
+#: The script kafka-server-start passes its argument in this variable.
+_CONFIG_FILE_VARIABLE: Final = "BLUMFELD_CONFIG_FILE"
 _USERS_KEY: Final = "blumfeld.first.users"
 _INIT_SCRIPTS: Final = "/docker-entrypoint-initdb.d"
 _WILDCARD_HOSTS: Final = ("", "0.0.0.0", "::")
@@ -49,19 +52,22 @@ class ContainerSettings:
 
     node: Settings
     topics: tuple[TopicToCreate, ...]
-    #: The address in `zookeeper.connect`, if the controller is there.
-    controller: Endpoint | None = None
+    #: The addresses in `zookeeper.connect`, if the controllers are there.
+    zookeeper_servers: tuple[Endpoint, ...] = ()
     #: The keys that such a broker passes to its controller.
     cluster_defaults: Mapping[str, str] = field(default_factory=dict)
     #: The changes with which such a broker runs without that controller, at the same addresses.
     single_node_cure: str = ""
+    #: ZooKeeper's client port, if this container was a member of an ensemble.
+    ensemble_port: int | None = None
 
 
 def read_container(environment: Mapping[str, str], root: Path = Path("/")) -> ContainerSettings:
     """Read the settings from the environment and the file system under `root`. Raises ConfigError."""
     topics = parse_topics_to_create(environment.get(CREATE_TOPICS, ""))
     environment = {name: value for name, value in environment.items() if name != CREATE_TOPICS}
-    name = config_file([name for name in (*MOUNTED_FILES, DEFAULT_CONFIG_FILE) if _under_root(root, name).is_file()])
+    present = [name for name in (*MOUNTED_FILES, DEFAULT_CONFIG_FILE) if _under_root(root, name).is_file()]
+    name = environment.get(_CONFIG_FILE_VARIABLE) or config_file(present)
     file = None if name is None else _under_root(root, name)
     if (
         name == DEFAULT_CONFIG_FILE
@@ -74,11 +80,7 @@ def read_container(environment: Mapping[str, str], root: Path = Path("/")) -> Co
     mounts = (*VOLUMES, *zookeeper.VOLUMES, ZOOKEEPER_BROKER_VOLUME)
     volumes = [name for name in mounts if os.path.ismount(_under_root(root, name))]
     if _takes_zookeepers_place(environment, settings):
-        values = {"log.dir": DEFAULT_SETTINGS["log.dir"], **zookeeper.controller_settings(environment, volumes)}
-        origin = f"for a controller in ZooKeeper's place: {', '.join(map('='.join, values.items()))}"
-        return ContainerSettings(
-            replace(settings, values={**settings.values, **values}, origins=(*settings.origins, origin)), ()
-        )
+        return _controller(settings, zookeeper.read_server(environment, volumes, socket.gethostname()))
     added = container_settings(
         environment,
         settings.values,
@@ -101,7 +103,7 @@ def read_container(environment: Mapping[str, str], root: Path = Path("/")) -> Co
     )
     directory = _under_root(root, node.values.get("log.dirs", "").partition(",")[0] or node.values.get("log.dir", ""))
     _check_not_kafkas(directory)
-    if (controller := zookeeper.controller_address(settings.values)) is None:
+    if not (servers := zookeeper.server_addresses(settings.values)):
         return ContainerSettings(node, topics)
     variable = next((name for name in environment if name.endswith("_ZOOKEEPER_CONNECT")), zookeeper.CONNECT)
     cure = f"remove {variable}" + "".join(
@@ -110,13 +112,20 @@ def read_container(environment: Mapping[str, str], root: Path = Path("/")) -> Co
         if key in added.values and key not in settings.values
     )
     defaults = {key: node.values[key] for key in zookeeper.CLUSTER_DEFAULTS if node.values.get(key)}
-    return ContainerSettings(_without_zookeeper(node, directory), topics, controller, defaults, cure)
+    return ContainerSettings(_without_zookeeper(node, directory), topics, servers, defaults, cure)
 
 
 def _takes_zookeepers_place(environment: Mapping[str, str], settings: Settings) -> bool:
     if zookeeper.is_node_config(settings.values):
         return False
     return zookeeper.has_zookeeper_variables(environment) or (not settings.values and is_named_zookeeper())
+
+
+def _controller(settings: Settings, server: zookeeper.Server) -> ContainerSettings:
+    values = {"log.dir": DEFAULT_SETTINGS["log.dir"], **server.settings}
+    origin = f"for a controller in ZooKeeper's place: {', '.join(map('='.join, values.items()))}"
+    node = replace(settings, values={**settings.values, **values}, origins=(*settings.origins, origin))
+    return ContainerSettings(node, (), ensemble_port=server.client_port if VOTERS in values else None)
 
 
 def _without_zookeeper(node: Settings, directory: Path) -> Settings:
@@ -159,7 +168,7 @@ def unused_settings(settings: ContainerSettings, config: NodeConfig, root: Path 
     if settings.cluster_defaults and plaintext_listener(config) is None:
         variables = ", ".join(map(_variable, settings.cluster_defaults))
         yield f"the controller decides on {variables}: set the same in ZooKeeper's service"
-    if settings.controller is not None and settings.node.values.get(_USERS_KEY):
+    if settings.zookeeper_servers and settings.node.values.get(_USERS_KEY):
         yield f"the controller creates the users for SCRAM: set {_variable(_USERS_KEY)} in ZooKeeper's service"
     if any(_under_root(root, _INIT_SCRIPTS).glob("*")):
         yield f"the scripts in {_INIT_SCRIPTS} are not run: use {CREATE_TOPICS}, or a container that runs them"

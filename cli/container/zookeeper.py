@@ -4,16 +4,18 @@ import logging
 import socket
 import subprocess
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from itertools import cycle
 from typing import Final
 
 from cluster.config.values import ConfigError
+from cluster.config.zookeeper import voters_in
 from cluster.ids import Endpoint
-from controller.kafka_clients import ZOOKEEPER_RESPONSES
 
 log = logging.getLogger(__name__)
 
 _TIMEOUT_S: Final = 2.0
+_STATUS_BYTES_MAX: Final = 4096
 _RETRY_S: Final = 0.2
 _FIRST_WARNING_S: Final = 10.0
 _WARNING_INTERVAL_S: Final = 60.0
@@ -36,29 +38,40 @@ def _addresses(lines: str) -> set[str]:
     return {line.partition(" ")[0] for line in lines.splitlines()}
 
 
-def wait_for_controller(address: Endpoint, single_node_cure: str, report: Callable[[str], None]) -> None:
-    """Return once a controller responds, and `report` why not until then. Raises ConfigError for a real ZooKeeper."""
-    cure = (
-        f"give the service {address.host} this broker's image and the variable ZOOKEEPER_CLIENT_PORT={address.port}, "
-        f"so that it runs a controller; or, if this is the only broker, {single_node_cure}"
-    )
-    warn_at_s = time.monotonic() + _FIRST_WARNING_S
-    while True:
-        try:
-            with socket.create_connection((address.host, address.port), _TIMEOUT_S) as connection:
-                connection.sendall(b"srvr")
-                with connection.makefile("rb") as stream:
-                    response = stream.read(len(ZOOKEEPER_RESPONSES[b"srvr"]))
-            reason = "the connection was closed"
-        except (OSError, UnicodeError) as error:
-            response, reason = b"", getattr(error, "strerror", None) or str(error)
-        if b"Blumfeld" in response:
-            return
-        if response:
-            raise ConfigError(f"{address} is not a controller, and a real ZooKeeper cannot be used: {cure}")
-        text = f"no controller responds at {address}, the address in zookeeper.connect ({reason}): {cure}"
+def wait_for_voters(addresses: Sequence[Endpoint], single_node_cure: str, report: Callable[[str], None]) -> str:
+    """Return controller.quorum.voters once a controller responds, and `report` why none does until then.
+
+    Raises ConfigError for a real ZooKeeper, and for several servers that are not one ensemble.
+    """
+    services = " and ".join(f"{each.host} with ZOOKEEPER_CLIENT_PORT={each.port}" for each in addresses)
+    cure = f"run this broker's image in the service {services}; or, if this is the only broker, {single_node_cure}"
+    reason, warn_at_s = "no response yet", time.monotonic() + _FIRST_WARNING_S
+    for address in cycle(addresses):
+        text = f"no controller responds at the address in zookeeper.connect ({reason}): {cure}"
         report(text)
         if time.monotonic() >= warn_at_s:
             log.warning("%s", text)
             warn_at_s = time.monotonic() + _WARNING_INTERVAL_S
+        try:
+            if status := request_status(address):
+                break
+            reason = f"{address} closed the connection"
+        except (OSError, UnicodeError) as error:
+            reason = f"{address}: {getattr(error, 'strerror', None) or error}"
         time.sleep(_RETRY_S)
+    if (voters := voters_in(status, address)) is None:
+        raise ConfigError(f"{address} is not a controller, and a real ZooKeeper cannot be used: {cure}")
+    if len(addresses) > 1 and "," not in voters:
+        raise ConfigError(
+            f"zookeeper.connect names several servers, but {address} has no list of servers, so brokers could form "
+            "separate clusters: name only that server"
+        )
+    return voters
+
+
+def request_status(address: Endpoint) -> bytes:
+    """Return the response to ZooKeeper's word `srvr`. Raises OSError, and UnicodeError for an invalid host name."""
+    with socket.create_connection((address.host, address.port), _TIMEOUT_S) as connection:
+        connection.sendall(b"srvr")
+        with connection.makefile("rb") as stream:
+            return stream.read(_STATUS_BYTES_MAX)

@@ -52,6 +52,9 @@ ZOOKEEPER_BROKER_VOLUME: Final = "/kafka"
 #: Variables for keys that Kafka had before `listeners`. Only a container reads them.
 ADDRESS_VARIABLES: Final = re.compile(r"KAFKA_(?:CFG_)?(ADVERTISED_HOST_NAME|ADVERTISED_PORT|PORT)")
 
+_ALONE: Final = (
+    f"this node is a cluster of its own: for several brokers, give each the same {zookeeper.CONNECT} or {VOTERS}"
+)
 _CONTROLLER_PORT: Final = 9093
 _JAVA: Final = re.compile(r"(?:KAFKA_(?:.*_)?OPTS|KAFKA_JMX_.*|KAFKA_(?:TOOLS_)?LOG4J_.*|JMX_PORT|JAVA_.*OPT.*)")
 _WILDCARD_HOSTS: Final = ("0.0.0.0", "[::]")
@@ -106,9 +109,10 @@ def container_settings(
     }
     if any("_{HOSTNAME_COMMAND}" in value or "_{PORT_COMMAND}" in value for value in settings.values()):
         raise ConfigError("HOSTNAME_COMMAND and PORT_COMMAND are not run: write the address into the listeners")
-    controller = zookeeper.controller_address(settings)
+    controller = next(iter(zookeeper.server_addresses(settings)), None)
     values = _from_address_variables(environment, settings, hostname if controller else None)
     if controller is not None:
+        # An ensemble has other voters, which the entry point learns before the node starts.
         values |= {"process.roles": "broker", VOTERS: f"{zookeeper.CONTROLLER_ID}@{controller}"}
     if settings.get("authorizer.class.name") in zookeeper.AUTHORIZERS:
         values["authorizer.class.name"] = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
@@ -137,7 +141,8 @@ def container_settings(
     security = image_security(environment, settings, *_protocols(settings, listeners), files or {})
     java = sorted(name for name, value in environment.items() if _JAVA.fullmatch(name) and without_jaas_option(value))
     ignored = [f"ignored, because Blumfeld does not run on Java: {', '.join(java)}"] if java else []
-    return ContainerSettings(values, security.values, (*ignored, *security.notes))
+    alone = [_ALONE] if is_alone and "broker.id" in settings else []
+    return ContainerSettings(values, security.values, (*ignored, *alone, *security.notes))
 
 
 def _from_address_variables(

@@ -59,7 +59,9 @@ def inter_broker_listener(properties: BrokerProperties, protocols: Mapping[str, 
     name = properties.string(LISTENER_KEY)
     if name is not None:
         if name.upper() not in protocols:
-            raise ConfigError(f"{LISTENER_KEY}={name} is not one of the client listeners")
+            raise ConfigError(
+                f"{LISTENER_KEY}={name} is not one of the client listeners: set it to {' or '.join(protocols)}"
+            )
         return name.upper()
     protocol = properties.string(PROTOCOL_KEY) or "PLAINTEXT"
     if protocol in protocols:

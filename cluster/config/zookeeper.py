@@ -1,13 +1,14 @@
 """Translate the settings of containers that were written for ZooKeeper. No I/O.
 
-A controller does ZooKeeper's job. So the container that was ZooKeeper runs the only controller, on the same port, and
-`zookeeper.connect` is the address of that controller.
+A controller does ZooKeeper's job. So the container that was ZooKeeper runs a controller on the same port, and
+`zookeeper.connect` is the address of that controller. An ensemble's members know only each other's ports for peers.
+So their controllers listen on those, and brokers get the list of the controllers from a member's client port.
 """
 
 import re
 import zlib
 from collections.abc import Collection, Mapping
-from typing import Final
+from typing import Final, NamedTuple
 
 from cluster.config.addresses import parse_endpoint
 from cluster.config.quorum import BOOTSTRAP_SERVERS, VOTERS
@@ -39,10 +40,19 @@ AUTHORIZERS: Final = ("kafka.security.authorizer.AclAuthorizer", "kafka.security
 
 _VARIABLE: Final = re.compile(r"ZOOKEEPER_(?:CLIENT_PORT|TICK_TIME|SERVER_ID|SERVERS)|ZOO_.*|ALLOW_ANONYMOUS_LOGIN")
 _NODE_KEYS: Final = (CONNECT, "listeners", "advertised.listeners", "process.roles", VOTERS, BOOTSTRAP_SERVERS)
-_ONE_SERVER: Final = (
-    "one controller takes ZooKeeper's place: keep one ZooKeeper service, remove its list of servers, and name only "
-    "that service in KAFKA_ZOOKEEPER_CONNECT"
+#: An entry of the list of servers: `server.ID=HOST:PORT:PORT;CLIENT_PORT`, or `HOST:PORT:PORT::ID`, or less.
+_SERVER: Final = re.compile(
+    r"(?:server\.(?P<id>[0-9]+)=)?(?P<host>[\w.-]+):(?P<port>[0-9]+):[0-9]+(?:::(?P<later_id>[0-9]+)|:[a-z]+)?"
+    r"(?:;(?:[0-9.]+:)?(?P<client_port>[0-9]+)(?![\w.:-]))?"
 )
+_VOTERS_LINE: Final = re.compile(r"^Controllers: (\S+)$", re.MULTILINE)
+
+
+class Server(NamedTuple):
+    """What a container with ZooKeeper's variables runs."""
+
+    settings: dict[str, str]
+    client_port: int
 
 
 def has_zookeeper_variables(environment: Mapping[str, str]) -> bool:
@@ -54,31 +64,57 @@ def is_node_config(settings: Mapping[str, str]) -> bool:
     return any(settings.get(key) for key in _NODE_KEYS)
 
 
-def controller_settings(environment: Mapping[str, str], volumes: Collection[str]) -> dict[str, str]:
-    """Return the settings of the controller that takes ZooKeeper's place. Raises ConfigError."""
-    servers = ""
-    for variable in ("ZOOKEEPER_SERVERS", "ZOO_SERVERS"):
-        servers = environment.get(variable, "").strip() or servers
-        if len(re.findall(r":[0-9]+:[0-9]+", servers)) > 1:
-            raise ConfigError(f"{variable} names several servers, but {_ONE_SERVER}")
-    # The official image takes the port from the end of its server's entry.
-    port = match[1] if (match := re.search(r";(?:[^;]*:)?([0-9]+)$", servers)) else str(PORT)
-    for variable in ("ZOO_PORT", "ZOO_PORT_NUMBER", "ZOOKEEPER_CLIENT_PORT"):
-        if text := environment.get(variable, "").strip():
-            port = str(parse_endpoint(f":{text}", variable).port)
-    settings = {"node.id": str(CONTROLLER_ID), "process.roles": "controller", "listeners": f"CONTROLLER://:{port}"}
-    volume = next((at for at in VOLUMES if at in volumes), None)
-    return settings if volume is None else settings | {"log.dir": f"{volume}/blumfeld"}
+def read_server(environment: Mapping[str, str], volumes: Collection[str], hostname: str) -> Server:
+    """Return the controller that takes ZooKeeper's place. Raises ConfigError."""
+    entries = _SERVER.finditer(_first(environment, "ZOOKEEPER_SERVERS", "ZOO_SERVERS"))
+    members = {int(each["id"] or each["later_id"] or place): each for place, each in enumerate(entries, start=1)}
+    own_id = _first(environment, "ZOOKEEPER_SERVER_ID", "ZOO_SERVER_ID", "ZOO_MY_ID") or "1"
+    own = members.get(int(own_id)) if own_id.isdecimal() else None
+    text = _first(environment, "ZOOKEEPER_CLIENT_PORT", "ZOO_PORT_NUMBER", "ZOO_PORT") or (own and own["client_port"])
+    client_port = parse_endpoint(f":{text or PORT}", "ZooKeeper's client port").port
+    settings = {
+        "node.id": str(CONTROLLER_ID),
+        "process.roles": "controller",
+        "listeners": f"CONTROLLER://:{client_port}",
+    }
+    if len(members) > 1:
+        if own is None:
+            raise ConfigError(f"the list of ZooKeeper's servers has no server {own_id}: correct this server's id")
+        settings |= {"node.id": str(CONTROLLER_ID + int(own_id)), "listeners": f"CONTROLLER://:{own['port']}"}
+        settings[VOTERS] = ",".join(
+            f"{CONTROLLER_ID + number}@{hostname if each['host'] == '0.0.0.0' else each['host']}:{each['port']}"
+            for number, each in members.items()
+        )
+    if volume := next((at for at in VOLUMES if at in volumes), None):
+        settings["log.dir"] = f"{volume}/blumfeld"
+    return Server(settings, client_port)
 
 
-def controller_address(settings: Mapping[str, str]) -> Endpoint | None:
-    """Return the address in `zookeeper.connect`, or None if that key is unset or unused. Raises ConfigError."""
+def _first(environment: Mapping[str, str], *variables: str) -> str:
+    return next(filter(None, (environment.get(each, "").strip() for each in variables)), "")
+
+
+def status_responses(voters: str = "") -> dict[bytes, bytes]:
+    """Return the responses to the words that check ZooKeeper's health. `voters` are those of an ensemble."""
+    mode = f"Mode: ensemble\nControllers: {voters}" if voters else "Mode: standalone"
+    status = f"Zookeeper version: none, this is a Blumfeld controller\n{mode}\n".encode()
+    return {b"ruok": b"imok", b"srvr": status, b"stat": status}
+
+
+def voters_in(status: bytes, address: Endpoint) -> str | None:
+    """Return controller.quorum.voters, given the response to `srvr` at `address`. None if no controller responded."""
+    if b"Blumfeld" not in status:
+        return None
+    match = _VOTERS_LINE.search(status.decode(errors="replace"))
+    return match[1] if match else f"{CONTROLLER_ID}@{address}"
+
+
+def server_addresses(settings: Mapping[str, str]) -> tuple[Endpoint, ...]:
+    """Return the addresses in `zookeeper.connect`; none if that key is unset or unused. Raises ConfigError."""
     text = settings.get(CONNECT, "").strip()
     if not text or settings.get(VOTERS) or settings.get(BOOTSTRAP_SERVERS):
-        return None
+        return ()
     address, _, path = text.partition("/")
-    if "," in address:
-        raise ConfigError(f"{CONNECT}={text} names several servers, but {_ONE_SERVER}")
     if path:
         raise ConfigError(
             f"{CONNECT}={text} has a path, but a controller serves only one cluster: set KAFKA_ZOOKEEPER_CONNECT="
@@ -89,7 +125,8 @@ def controller_address(settings: Mapping[str, str]) -> Endpoint | None:
             "security.inter.broker.protocol=SSL requires TLS from the controller, which has no certificate in "
             "ZooKeeper's place: name the brokers' TLS listener in inter.broker.listener.name instead of that key"
         )
-    return parse_endpoint(address, CONNECT) if ":" in address else Endpoint(address, PORT)
+    servers = (each if ":" in each else f"{each}:{PORT}" for each in address.replace(",", " ").split())
+    return tuple(dict.fromkeys(parse_endpoint(each, CONNECT) for each in servers))
 
 
 def generated_broker_id(advertised_listeners: str) -> int:

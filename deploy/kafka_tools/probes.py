@@ -81,8 +81,8 @@ async def zk_server(arguments: Sequence[str]) -> None:
     parser = Parser("zkServer.sh", "quorum")
     parser.add_argument("command", choices=("status",))
     parser.parse_args(arguments)
-    listener = internal("cluster.config.zookeeper").controller_settings(os.environ, ())["listeners"]
-    print(await _controller_status(f"127.0.0.1:{listener.rpartition(':')[2]}"), end="")
+    port = internal("cluster.config.zookeeper").read_server(os.environ, (), "").client_port
+    print(await _controller_status(f"127.0.0.1:{port}"), end="")
 
 
 async def zookeeper_shell(arguments: Sequence[str]) -> None:
@@ -93,18 +93,17 @@ async def zookeeper_shell(arguments: Sequence[str]) -> None:
     print("[]")
 
 
-async def _controller_status(address: str) -> str:
-    endpoint = internal("cluster.config.zookeeper").controller_address({"zookeeper.connect": address})
-    async with asyncio.timeout(_TIMEOUT_MS / 1000):
-        reader, writer = await asyncio.open_connection(endpoint.host, endpoint.port)
+async def _controller_status(addresses: str) -> str:
+    """Return the status of the first server that responds. Raises ToolError."""
+    reasons = []
+    for endpoint in internal("cluster.config.zookeeper").server_addresses({"zookeeper.connect": addresses}):
         try:
-            writer.write(b"srvr")
-            status = await reader.read(4096)
-        finally:
-            writer.close()
-    if not status:
-        raise ToolError(f"{address} closed the connection")
-    return status.decode(errors="replace")
+            if status := await asyncio.to_thread(internal("cli.container.zookeeper").request_status, endpoint):
+                return status.decode(errors="replace")
+            reasons.append(f"{endpoint} closed the connection")
+        except OSError as error:
+            reasons.append(f"{endpoint}: {error.strerror or error}")
+    raise ToolError(f"no controller responds: {'; '.join(reasons)}")
 
 
 async def _retry(attempt: Callable[[], Awaitable[object]], seconds: int) -> None:

@@ -114,3 +114,9 @@ def test_readiness_requires_a_recent_ready_state_from_the_broker(tmp_path, monke
         assert (health.main(), health.main(["--serving"])) == (1 if expected else 0, 0)
     assert expected in capsys.readouterr().out
     assert health.main() == 1
+
+
+def test_the_file_of_kafka_server_start_is_read_instead_of_any_other(tmp_path: Path) -> None:
+    mount(tmp_path, "/etc/kafka/server.properties", "node.id=4\n")
+    mount(tmp_path, "/config/own.properties", "node.id=5\n")
+    assert read_container({"BLUMFELD_CONFIG_FILE": "/config/own.properties"}, tmp_path).node.values["node.id"] == "5"

@@ -3,16 +3,17 @@
 import os
 import socket
 import threading
+from contextlib import suppress
 
 import pytest
 
-from cli.container import settings, zookeeper
+from cli.container import ensemble_port, settings, zookeeper
 from cli.container.settings import read_container, unused_settings
 from cluster.config.node import node_config
 from cluster.config.properties import BrokerProperties
 from cluster.config.values import ConfigError
+from cluster.config.zookeeper import status_responses
 from cluster.ids import Endpoint
-from controller.kafka_clients import ZOOKEEPER_RESPONSES
 from tests.unit.cli.container.test_container import mount
 
 CONNECT = {"KAFKA_ZOOKEEPER_CONNECT": "zk:32181"}
@@ -76,6 +77,7 @@ def test_the_cure_for_a_single_broker_keeps_its_addresses(read, shape):
     config = config_of(read(variables | dict(each.split("=") for each in assignments)))
     assert (addresses(config), config.controller_bind.host) == (expected, "127.0.0.1")
     assert config_of(read(variables)).is_controller
+    assert "a cluster of its own" in read(variables | {"KAFKA_BROKER_ID": "2"}).node.warnings[-1]
 
 
 @pytest.mark.parametrize(
@@ -106,9 +108,7 @@ def test_a_container_without_variables_is_a_controller_only_under_zookeepers_nam
 @pytest.mark.parametrize(
     ("variables", "cure"),
     [
-        ({"KAFKA_ZOOKEEPER_CONNECT": "a:2181,b:2181"}, "keep one ZooKeeper service"),
-        ({"ZOOKEEPER_SERVERS": "a:2888:3888;b:2888:3888"}, "keep one ZooKeeper service"),
-        ({"ZOO_SERVERS": "server.1=a:2888:3888;2181 server.2=b:2888:3888;2181"}, "keep one ZooKeeper service"),
+        ({"ZOOKEEPER_SERVERS": "a:2888:3888;b:2888:3888", "ZOOKEEPER_SERVER_ID": "3"}, "has no server 3"),
         ({"KAFKA_ZOOKEEPER_CONNECT": "a:2181/kafka"}, "set KAFKA_ZOOKEEPER_CONNECT=a:2181,"),
         ({"KAFKA_ADVERTISED_LISTENERS": "A://_{HOSTNAME_COMMAND}:1"}, "write the address"),
     ],
@@ -147,8 +147,44 @@ def test_defaults_go_to_the_controller_and_what_is_not_applied_is_named(read, tm
     assert "initdb.d are not run" in scripts
 
 
-def wait_for_responses(*responses):
-    """Wait for a server that gives these responses in turn, and return what was reported meanwhile."""
+@pytest.mark.parametrize(
+    "variables",
+    [
+        {
+            "ZOOKEEPER_SERVERS": "a:2888:3888;10.0.0.2:2889:3889",
+            "ZOOKEEPER_SERVER_ID": "2",
+            "ZOOKEEPER_CLIENT_PORT": "7",
+        },
+        {"ZOO_SERVERS": "server.1=a:2888:3888;2181 server.2=10.0.0.2:2889:3889:participant;7", "ZOO_MY_ID": "2"},
+        {"ZOO_SERVERS": "0.0.0.0:2889:3889::2,a:2888:3888::1", "ZOO_SERVER_ID": "2", "ZOO_PORT_NUMBER": "7"},
+    ],
+)
+def test_the_members_of_an_ensemble_are_voters_on_their_ports_for_peers(read, variables):
+    container = read(variables)
+    config = config_of(container)
+    assert (config.node_id, config.controller_bind.port, container.ensemble_port) == (2183, 2889, 7)
+    assert config.voters[2182] == Endpoint("a", 2888)
+    assert config.voters[2183] in (Endpoint("10.0.0.2", 2889), Endpoint("c0ffee", 2889))
+
+
+def test_a_broker_gets_the_voters_from_any_member_whose_controller_runs():
+    def serve():
+        with suppress(OSError):
+            ensemble_port.serve(member, controller.getsockname()[1], "1@a:1,2@b:2")
+
+    with socket.create_server(("127.0.0.1", 0)) as member, socket.socket() as controller:
+        controller.bind(("127.0.0.1", 0))
+        threading.Thread(target=serve, daemon=True).start()
+        address = Endpoint(*member.getsockname())
+        assert zookeeper.request_status(address) == b""
+        controller.listen()
+        assert zookeeper.wait_for_voters([Endpoint("127.0.0.1", 1), address], "", lambda _: None) == "1@a:1,2@b:2"
+        with suppress(OSError):
+            member.shutdown(socket.SHUT_RDWR)
+
+
+def wait_for_responses(*responses, others=()):
+    """Wait for a server that gives these responses in turn, and return the last report."""
     reports = []
     with socket.create_server(("127.0.0.1", 0)) as server:
 
@@ -159,17 +195,25 @@ def wait_for_responses(*responses):
                     connection.sendall(response)
 
         threading.Thread(target=serve, daemon=True).start()
-        zookeeper.wait_for_controller(Endpoint(*server.getsockname()), "remove the line", reports.append)
-    return reports
+        address = Endpoint(*server.getsockname())
+        assert zookeeper.wait_for_voters([address, *others], "remove the line", reports.append) == f"2181@{address}"
+    return reports[-1]
 
 
 def test_a_broker_waits_for_its_controller_and_says_what_to_change():
-    (report,) = wait_for_responses(b"", ZOOKEEPER_RESPONSES[b"srvr"])
-    assert "ZOOKEEPER_CLIENT_PORT=" in report
+    report = wait_for_responses(b"", status_responses()[b"srvr"])
+    assert (
+        "closed the connection): run this broker's image in the service 127.0.0.1 with ZOOKEEPER_CLIENT_PORT=" in report
+    )
     assert report.endswith("remove the line")
 
 
 @pytest.mark.parametrize("response", [b"Zookeeper version: 3.8.4\n" * 9, b"srvr is not executed"])
 def test_a_real_zookeeper_is_refused(response):
-    with pytest.raises(ConfigError, match=r"a real ZooKeeper cannot be used: give the service 127\.0\.0\.1 this"):
+    with pytest.raises(ConfigError, match="a real ZooKeeper cannot be used: run this broker's image"):
         wait_for_responses(response)
+
+
+def test_several_servers_that_are_no_ensemble_are_refused():
+    with pytest.raises(ConfigError, match="brokers could form separate clusters"):
+        wait_for_responses(status_responses()[b"srvr"], others=[Endpoint("127.0.0.1", 1)])
