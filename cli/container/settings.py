@@ -41,6 +41,8 @@ from node.runtime.settings import Settings, read_settings
 TOPICS_CREATED_FILE: Final = "topics.created"
 #: The script kafka-server-start passes its argument in this variable.
 _CONFIG_FILE_VARIABLE: Final = "BLUMFELD_CONFIG_FILE"
+#: Docker and Podman, which give a container the name of its service, put these files into it.
+_ENGINE_FILES: Final = ("/.dockerenv", "/run/.containerenv")
 _USERS_KEY: Final = "blumfeld.first.users"
 _INIT_SCRIPTS: Final = "/docker-entrypoint-initdb.d"
 _WILDCARD_HOSTS: Final = ("", "0.0.0.0", "::")
@@ -79,7 +81,7 @@ def read_container(environment: Mapping[str, str], root: Path = Path("/")) -> Co
     settings = read_settings(file, (), {name: environment[name] for name in environment if name not in own})
     mounts = (*VOLUMES, *zookeeper.VOLUMES, ZOOKEEPER_BROKER_VOLUME)
     volumes = [name for name in mounts if os.path.ismount(_under_root(root, name))]
-    if _takes_zookeepers_place(environment, settings):
+    if _takes_zookeepers_place(environment, settings, root):
         return _controller(settings, zookeeper.read_server(environment, volumes, socket.gethostname()))
     added = container_settings(
         environment,
@@ -115,10 +117,14 @@ def read_container(environment: Mapping[str, str], root: Path = Path("/")) -> Co
     return ContainerSettings(_without_zookeeper(node, directory), topics, servers, defaults, cure)
 
 
-def _takes_zookeepers_place(environment: Mapping[str, str], settings: Settings) -> bool:
+def _takes_zookeepers_place(environment: Mapping[str, str], settings: Settings, root: Path) -> bool:
     if zookeeper.is_node_config(settings.values):
         return False
-    return zookeeper.has_zookeeper_variables(environment) or (not settings.values and is_named_zookeeper())
+    if zookeeper.has_zookeeper_variables(environment):
+        return True
+    return (
+        not settings.values and any(_under_root(root, each).exists() for each in _ENGINE_FILES) and is_named_zookeeper()
+    )
 
 
 def _controller(settings: Settings, server: zookeeper.Server) -> ContainerSettings:

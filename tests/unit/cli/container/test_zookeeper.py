@@ -98,7 +98,8 @@ def test_zookeepers_variables_make_a_controller_beside_zookeepers_files(read, tm
     )
 
 
-def test_a_container_without_variables_is_a_controller_only_under_zookeepers_name(read, monkeypatch):
+def test_a_container_without_variables_is_a_controller_only_under_zookeepers_name(read, tmp_path, monkeypatch):
+    (tmp_path / ".dockerenv").touch()
     assert config_of(read({})).is_broker
     monkeypatch.setattr(settings, "is_named_zookeeper", lambda: True)
     assert not config_of(read({})).is_broker
