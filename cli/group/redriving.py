@@ -24,7 +24,7 @@ async def redrive(target: Target, group_id: str, *, dry_run: bool) -> None:
         return one_line(f"{verb} {count(number, 'dead letter')} of {group_id} back from {topic}")
 
     config, decoding = target.config({**PRODUCER_KEYS, **CONSUMER_KEYS}), RecordDecoding(RegistryTarget(target=target))
-    async with open_replay(config, decoding, Choice(topic=topic, share_group=group_id)) as run:
+    async with open_replay(config, decoding, Choice(topic=topic, share_group=group_id, needs_ledger=False)) as run:
         await run_replay.with_progress(run, run.survey())
         run_replay.warn_of_plan(run)
         steps = run.rehearse() if dry_run else run.send()

@@ -71,10 +71,11 @@ async def send(
     run: Replay, steps: AsyncGenerator[None, None], describe: Callable[[int], str], advice: str = ""
 ) -> None:
     """Print `describe` of the number of sent records. `advice` is for originals that are gone. Raises CommandFailed."""
+    printed = len(run.notes)
     try:
         await with_progress(run, steps)
     finally:
-        _warn(run.problems)
+        _warn(run.notes[printed:] + run.problems)
         echo(describe(run.sent))
     if left := run.plan.blocked + run.unsent:
         raise CommandFailed(f"{count(left, 'record')} cannot be sent; see the warnings{advice if run.gone else ''}")

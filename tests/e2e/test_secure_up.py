@@ -9,8 +9,10 @@ import sys
 from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
 
 from blumfeld.sync import Consumer, Producer
+from cli.main import main
 from testkit.local.free_ports import free_ports
 from tests.e2e.harness import blumfeld
 
@@ -86,5 +88,37 @@ def test_the_commands_that_the_denials_name_let_a_producer_write(tmp_path):
         assert blumfeld("consume", "orders", "--from", "beginning", "-e", *here).stdout == "one\n"
         assert "now allowed  User:alice from 127.0.0.1: idempotent-write" in blumfeld("acl", "denials", *here).stdout
         assert blumfeld("acl", "denials", *alice, check=False).returncode == 4
+    finally:
+        blumfeld("down", *here)
+
+
+def test_redrive_sends_each_letter_once_while_its_user_gains_the_rights_of_a_replay(tmp_path):
+    here = ("--dir", str(tmp_path))
+    blumfeld("up", "--secure", "-n", "1", "--port", str(free_ports(1)), "--detach", "--no-console", *here)
+    try:
+        config, invoke = json.loads((tmp_path / "client.json").read_text()), CliRunner().invoke
+
+        def run(line):
+            done = invoke(main, [*line.split(), *here])
+            assert done.exit_code == 0, done.output
+            return done.output
+
+        run("topic create jobs -p 1")
+        run("topic create dlq.jobs -p 1")
+        run("group config w --set errors.deadletterqueue.topic.name=dlq.jobs")
+        run("user create ops --password opsopsops")
+        allow = "acl add --allow-principal ops --operation "
+        run(allow + "describe-configs --group w")
+        run(allow + "read --topic dlq.jobs --group blumfeld-redrive.w")
+        rights = ["write --topic jobs", "read --topic _blumfeld_replays", "create --topic _blumfeld_replays"]
+        rights += ["write --transactional-id blumfeld-replay.dlq.jobs", "write --topic _blumfeld_replays"]
+        with Producer(config) as producer:
+            for number, right in enumerate(rights):
+                run(allow + right)
+                headers = {"__dlq.errors.topic": "jobs", "__dlq.errors.group": "w"}
+                producer.send_and_wait("dlq.jobs", str(number), headers=headers)
+                output = run("group redrive w -X sasl.username=ops -X sasl.password=opsopsops")
+                assert ("sent 1 dead letter" in output, "cannot use" in output) == (True, right != rights[-1]), output
+        assert run("consume jobs --until end").split() == list("01234")
     finally:
         blumfeld("down", *here)

@@ -21,7 +21,7 @@ from tools.console.decoding import decodings_of
 from tools.console.groups import position_of
 from tools.console.record_scan import RESULTS_MAX, Offsets, Page, Scanner
 from tools.console.record_views import VALUE_BYTES_MAX, bytes_view, field_view, header_views, record_view
-from tools.console.search_arguments import selection_of, until_of
+from tools.console.search_arguments import fixed_ages, selection_of, until_of
 from tools.console.session import Session
 from tools.http.arguments import INT32_MAX, Arguments, BadRequest
 from tools.positions import AtOffset, Position, Since
@@ -47,6 +47,7 @@ async def search(session: Session, arguments: Arguments) -> dict[str, Any]:
 
     The result's `cursor` continues the search, and its `before` goes back. That is None at the beginning of the logs.
     If a step back was not finished in time, its result has `unread`: a `cursor` and a `before`, to be passed together.
+    Its `ages` replace `from` and `until` in the next requests.
     """
     topic = arguments.text("topic")
     wanted = selection_of(arguments)
@@ -72,6 +73,10 @@ async def search(session: Session, arguments: Arguments) -> dict[str, Any]:
         high_watermarks = await uncommitted.end_offsets(keys)
         until = until_of(arguments)
         last, times = with_time_range(position, until, await offsets_within(consumer, until, ends), ends)
+        ages = fixed_ages(arguments, position, until)
+        if times and "from" in ages and arguments.offsets("cursor"):
+            # The age has moved since the first page, and would hide the records in between.
+            times = times._replace(from_ms=None)
         limits = {key: max(end, beginnings[key]) for key, end in last.items()}
         # No record before its start is in a range of times.
         lowest = await offsets_within(consumer, position, ends) if times and times.from_ms is not None else beginnings
@@ -101,6 +106,7 @@ async def search(session: Session, arguments: Arguments) -> dict[str, Any]:
         "held_back": sum(max(0, high_watermarks[key] - end) for key, end in stable.items()),
         "end_offset": max(ends.values()),
         "from_ms": position.timestamp_ms if isinstance(position, Since) else None,
+        "ages": ages,
         "topic_id": format_uuid(metadata.topic_id),
         "warning": "; ".join(warnings) or None,
         "notes": wanted.notes(),

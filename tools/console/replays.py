@@ -14,7 +14,7 @@ from tools.console.decoding import decodings_of
 from tools.console.records import record_at
 from tools.console.records import resend as resend_without_entry
 from tools.console.scans import Steps, StepTimer
-from tools.console.search_arguments import selection_of, start_of, until_of
+from tools.console.search_arguments import fixed_ages, selection_of, start_of, until_of
 from tools.console.session import Session
 from tools.http.arguments import INT32_MAX, Arguments, BadRequest
 from tools.positions import AtOffset
@@ -26,7 +26,7 @@ from tools.search.decoding import Outcome
 
 
 async def preview(session: Session, arguments: Arguments) -> dict[str, Any]:
-    """Start a scan whose result is the groups that `send` would send, with the `ends` and the `topic_id` for that."""
+    """Start a scan whose result is the groups that `send` would send, with its `ends`, `ages` and `topic_id`."""
     return await session.scans.start(_steps(session, arguments, _choice_of(arguments), sends=False))
 
 
@@ -75,7 +75,7 @@ async def resend(session: Session, arguments: Arguments) -> dict[str, Any]:
     if (to := arguments.text("to")) == arguments.text("topic"):
         # No replay sends to its own source, so the ledger needs no entry.
         return await resend_without_entry(session, arguments)
-    choice = replace(_one_record(arguments), to=to, uncommitted=True)
+    choice = replace(_one_record(arguments), to=to, uncommitted=True, needs_ledger=False)
     run = await _run(session, arguments, choice)
     warning = {}
     if run.plan.groups and not (run.sent or run.unsent or run.plan.blocked):
@@ -144,6 +144,7 @@ async def _steps(
         "is_done": True,
         "topic_id": format_uuid(run.source.topic_id),
         "ends": {key.partition: end for key, end in run.ends.items()},
+        "ages": fixed_ages(arguments, choice.start, choice.until),
         "groups": list(map(_group_view, run.plan.groups)),
         "notes": run.notes + run.problems,
         "problems": run.problems,

@@ -4,7 +4,7 @@ from typing import Final
 
 from tools.console.groups import position_of
 from tools.http.arguments import Arguments, BadRequest
-from tools.positions import Beginning, Position
+from tools.positions import Beginning, Position, Since, duration_ms
 from tools.search.selection import Selection
 
 _TOPICS_MAX: Final = 100
@@ -43,3 +43,12 @@ def start_of(arguments: Arguments) -> Position:
 
 def until_of(arguments: Arguments) -> Position | None:
     return position_of(arguments, "until") if arguments.has("until") else None
+
+
+def fixed_ages(arguments: Arguments, start: Position | None, until: Position | None) -> dict[str, str]:
+    """Return the times for which ages in `from` and `until` stand now. The next request of a search passes these."""
+    return {
+        name: f"@{position.timestamp_ms}"
+        for name, position in (("from", start), ("until", until))
+        if isinstance(position, Since) and duration_ms(arguments.text(name)) is not None
+    }

@@ -6,6 +6,8 @@ and it expires. An entry of the ledger has one bit for each offset of a block:
     key    SOURCE/SOURCE ID/DESTINATION ID/PARTITION/BLOCK/LEADER EPOCH    no destination for a dead letter's origin
     value  the bits, little-endian
 
+With `reported` in place of a destination, `group redrive` has said that these dead letters lack their originals.
+
 A log that lost its end gives the same offsets to new records, but never in the same leader epoch. Release 0.8.0 wrote
 keys without an epoch. Those entries still count, and are still written, so that 0.8.0 repeats nothing either.
 """
@@ -26,7 +28,7 @@ from cluster.ids import TopicPartition, format_uuid
 from tools.search.scan import Scan
 
 LEDGER_TOPIC: Final = "_blumfeld_replays"
-#: Up to 0.8.0, the consumer group with this prefix and a share group's name had the progress of `group redrive`.
+#: The consumer group with this prefix and a share group's name has the progress of `group redrive` without the ledger.
 REDRIVE_GROUP_PREFIX: Final = "blumfeld-redrive."
 
 _PARTITION: Final = TopicPartition(LEDGER_TOPIC, 0)
@@ -44,12 +46,14 @@ class Sending(NamedTuple):
     destination: TopicMetadata | None
     #: Whether the record is a dead letter, and the destination its origin.
     is_return: bool
+    #: Whether the record is not sent, but reported as lacking its original.
+    is_report: bool = False
 
 
 class State(Enum):
     WAITING = auto()
     SENT = auto()
-    #: An earlier release has noted the offset, which may have been that of another record.
+    #: Only the offset is noted, which may have been that of another record.
     OFFSET_NOTED = auto()
 
 
@@ -64,7 +68,7 @@ class Ledger:
         self._start_offset: int | None = None
 
     def state(self, sending: Sending, *, is_redriven: bool = False) -> State:
-        """`is_redriven` says that `group redrive` of an earlier release has passed the offset."""
+        """`is_redriven` says that the consumer group of `group redrive` has passed the offset."""
         bit, epochs = sending.record.offset % _BLOCK_OFFSETS, set()
         for key in self._keys(sending):
             epochs.update([epoch for epoch, bits in self._blocks.get(key, {}).items() if bits >> bit & 1])
@@ -132,9 +136,9 @@ class Ledger:
 
     def _keys(self, sending: Sending) -> list[bytes]:
         """The first key is written. For `--to ORIGIN`, 0.8.0 wrote the origin's id."""
-        record, destination, is_return = sending
-        labels = [b""] if is_return else []
-        if destination is not None:
+        record, destination, is_return, is_report = sending
+        labels = [b"reported"] if is_report else [b""] if is_return else []
+        if destination is not None and not is_report:
             if destination.name not in self._labels:
                 self._labels[destination.name] = format_uuid(destination.topic_id).encode()
             labels.append(self._labels[destination.name])
@@ -153,3 +157,10 @@ async def create_ledger(admin: Admin) -> None:
             if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
                 raise
         await admin.wait_for_topic(LEDGER_TOPIC)
+
+
+async def end_other_runs(producer: Producer) -> None:
+    """Also prove, before any record is sent, that this user may write entries. Raises KafkaError."""
+    await producer.begin()
+    await producer.send_and_wait(LEDGER_TOPIC, None, key=b"trial", partition=_PARTITION.partition)
+    await producer.abort()

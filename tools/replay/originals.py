@@ -11,10 +11,10 @@ from tools.search.scan import Scan
 class NoOriginal(Exception):
     """The original cannot be read, or the record at its offset may be another. `is_gone` says that it is deleted."""
 
-    def __init__(self, letter: DeadLetter, problem: str, *, is_gone: bool = False) -> None:
+    def __init__(self, letter: DeadLetter, problem: str, *, is_gone: bool = False, is_denied: bool = False) -> None:
         topic, number = letter.origin
         super().__init__(f"the dead letter has no copy, and {topic}/{number} at offset {letter.offset} {problem}")
-        self.is_gone = is_gone
+        self.is_gone, self.is_denied = is_gone, is_denied
 
 
 async def with_original(
@@ -27,7 +27,9 @@ async def with_original(
         found = await _record_at(consumer, letter.origin, letter.offset, timeout_ms) if exists else None
     except KafkaError as error:
         if error.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED:
-            raise NoOriginal(letter, "cannot be read by this user -> allow Read on that topic") from None
+            raise NoOriginal(
+                letter, "cannot be read by this user -> allow Read on that topic", is_denied=True
+            ) from None
         if error.code is not ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
             raise
         found = None
@@ -43,7 +45,9 @@ async def with_original(
     elif found.timestamp > record.timestamp:
         doubt = "has a later timestamp: its producer's clock was ahead, or it is another record"
         raise NoOriginal(letter, f"{doubt} -> {cure}")
-    return record._replace(key=found.key, value=found.value, headers=(*record.headers, *letter.own_headers(found)))
+    # The copy of a record without key and value already has that record's headers.
+    marks = (header for header in record.headers if header[0].startswith(letter.header_prefixes))
+    return record._replace(key=found.key, value=found.value, headers=(*marks, *letter.own_headers(found)))
 
 
 async def _record_at(

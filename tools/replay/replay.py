@@ -6,7 +6,7 @@ and their entries in the ledger. All runs for one topic have the same transactio
 """
 
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
@@ -17,6 +17,7 @@ from client.consumer.record_reader import ConsumerRecord
 from client.errors import ClientError, failure
 from client.network.client import Cluster
 from client.network.metadata import TopicMetadata
+from client.offsets import OffsetAndMetadata
 from client.producer.delivery import RecordMetadata
 from client.producer.producer import Producer
 from client.wording import count
@@ -24,10 +25,18 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from tools.positions import Beginning, Position
 from tools.replay.dead_letters import DeadLetter, dead_letter_of
-from tools.replay.ledger import REDRIVE_GROUP_PREFIX, Ledger, Sending, State, create_ledger
+from tools.replay.ledger import (
+    LEDGER_TOPIC,
+    REDRIVE_GROUP_PREFIX,
+    Ledger,
+    Sending,
+    State,
+    create_ledger,
+    end_other_runs,
+)
 from tools.replay.originals import NoOriginal, with_original
 from tools.replay.plan import Kind, Plan
-from tools.replay.sender import Outgoing, Sender
+from tools.replay.sender import Outgoing, Sender, write
 from tools.search.decoding import AUTOMATIC, Decodings, RecordDecoding
 from tools.search.scan import Offsets, Scan, bounds, open_transaction_notes
 from tools.search.selection import Selection
@@ -43,6 +52,7 @@ _READ_TIMEOUT_MS: Final = 30_000
 _REDRIVES_MAX: Final = 1000
 _NAMED_MAX: Final = 20
 _ORIGINALS_PER_STEP: Final = 100
+_DENIALS: Final = (ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
 _READING: Final[dict[str, Setting]] = {
     "allow.auto.create.topics": False,
     "auto.offset.reset": "earliest",
@@ -82,7 +92,10 @@ class Choice:
     origin: str | None = None
     #: None for all.
     kinds: Collection[Kind] | None = None
+    #: Set by `group redrive`, which reports a dead letter without its original only once.
     share_group: str | None = None
+    #: Without this, a user who lacks the rights for the ledger sends without entries, and with a note.
+    needs_ledger: bool = True
     #: Whether records of open and aborted transactions are sent too.
     uncommitted: bool = False
     #: Whether records that were sent before are sent too.
@@ -150,13 +163,16 @@ class Replay:
         self._starts: Offsets = {}
         self.ends: Offsets = {}
         self._times: TimeRange | None = None
+        self._surveyed = Ledger(self.source)
+        #: Why this user cannot use the ledger.
+        self._denial: KafkaError | None = None
         #: The present or the last scan of the source.
         self.scan: Scan | None = None
         #: What could make the survey misleading.
         self.notes: list[str] = []
         self._missing_paths: list[str] = []
         self._limits_bytes: dict[str, int] = {}
-        self._redriven: dict[str, Offsets] = {}
+        self._redriven: dict[str, Offsets | None] = {}
         self._offsets_noted = self._unfiltered = 0
         self.sent = 0
         self.last_written: RecordMetadata | None = None
@@ -164,6 +180,10 @@ class Replay:
         self.unsent = 0
         #: Those of them that are dead letters without a copy, and whose originals no longer exist.
         self.gone = 0
+        #: The dead letters without an original that an earlier redrive has reported. They are not in `unsent`.
+        self._reported_before = 0
+        self._reports: list[Sending] = []
+        self._lacks_original_rights = False
         self._named: list[str] = []
         self._sender: Sender | None = None
 
@@ -173,11 +193,12 @@ class Replay:
         problems = list(self._named)
         if others := self.unsent - len(problems):
             problems.append(f"{count(others, 'more record')} could not be sent")
+        if self._reported_before:
+            letters = count(self._reported_before, "dead letter")
+            problems.append(f"an earlier run has reported {letters} without an original, which cannot be sent")
         if self._sender is not None and self._sender.aborted:
             records = count(self._sender.aborted, "record")
-            problems.append(
-                f"a refusal aborted a transaction, so readers of uncommitted records may get {records} twice"
-            )
+            problems.append(f"a transaction has failed, so readers of uncommitted records may get {records} twice")
         return problems
 
     async def survey(self) -> AsyncGenerator[None, None]:
@@ -189,18 +210,25 @@ class Replay:
         self._starts, self.ends, self._times = await bounds(consumer, partitions, choice.start, choice.until)
         if choice.ends is not None:
             self.ends = {key: min(end, choice.ends.get(key.partition, 0)) for key, end in self.ends.items()}
-        ledger = Ledger(self.source)
-        async for _ in ledger.load(self._admin, self._readers.ledger, _READ_TIMEOUT_MS, waits=False):
-            yield
-        async for items in self._read(ledger):
+        try:
+            async for _ in self._surveyed.load(self._admin, self._readers.ledger, _READ_TIMEOUT_MS, waits=False):
+                yield
+        except KafkaError as error:
+            self._do_without_ledger(error)
+        needed = dict(self._times.first_later) if self._times else {}
+        async for items in self._read(self._surveyed):
             for item in items:
-                self.plan.add(item.sending.record, item.kind, is_sent=item.state is not State.WAITING)
+                self.plan.add(record := item.sending.record, item.kind, is_sent=item.state is not State.WAITING)
                 self._offsets_noted += item.state is State.OFFSET_NOTED
+                if (key := TopicPartition(record.topic, record.partition)) in needed:
+                    needed[key] = max(needed[key], record.offset + 1)
             yield
         self._missing_paths = choice.wanted.missing_paths()
-        self.notes = self._selection_notes() + await self._inspect_destinations()
-        self.notes += await ledger.notes(self._admin) if self.plan.sendable else []
+        self.notes += self._selection_notes() + await self._inspect_destinations()
+        self.notes += await self._surveyed.notes(self._admin) if self.plan.sendable and not self._denial else []
         self.notes += await open_transaction_notes(self._admin, consumer, self.ends)
+        # The records that were read past a range of times may be in that range later, if it ends at an age.
+        self.ends = {key: min(end, needed.get(key, end)) for key, end in self.ends.items()}
 
     async def samples(self, limit: int) -> list[ConsumerRecord]:
         """Return the first record that waits in each of some groups, as `send` would pass it to its `edit`."""
@@ -227,42 +255,86 @@ class Replay:
             raise ClientError(ErrorCode.INVALID_REQUEST, problem, advice="check the spelling, or omit that filter")
         if not self.plan.sendable and not self._offsets_noted:
             return
-        await create_ledger(self._admin)
         transactional_id = TRANSACTIONAL_ID_PREFIX + self._choice.topic
-        async with Producer({**self._writing, "transactional.id": transactional_id}) as producer:
-            # This ends any other run and its transaction. Only then is the ledger final.
-            await producer.begin()
-            await producer.abort()
-            ledger = Ledger(self.source)
-            async for _ in ledger.load(self._admin, self._readers.ledger, _LEDGER_TIMEOUT_MS, waits=True):
+        async with AsyncExitStack() as stack:
+            try:
+                if self._denial is None:
+                    await create_ledger(self._admin)
+                    producer = Producer({**self._writing, "transactional.id": transactional_id})
+                    await end_other_runs(await stack.enter_async_context(producer))
+            except KafkaError as error:
+                self._do_without_ledger(error)
+            steps = self._send_plainly(self._denial, edit) if self._denial else self._send_with_entries(producer, edit)
+            async for _ in await stack.enter_async_context(aclosing(steps)):
                 yield
-            self._sender = sender = Sender(producer, ledger, self._limits_bytes, self._on_sent, self._leave_out)
-            async for items in self._read(ledger):
-                # A group's offsets expire, and without an epoch an entry would also hide later records.
-                if noted := [each.sending for each in items if each.state is State.OFFSET_NOTED]:
-                    await sender.note(noted)
-                async for batch in self._batches(items, edit):
-                    for records in sender.transactions(batch):
-                        for each in await sender.send(records):
-                            await sender.send([each])
-                            yield
+
+    async def rehearse(self) -> AsyncGenerator[None, None]:
+        """In place of `send`, count as `sent` what waits and, if it has no copy, still has its original."""
+        async for items in self._read(self._surveyed):
+            async for batch in self._batches(items, None, self._surveyed):
+                self.sent += len(batch)
+                yield
+            yield
+
+    async def _send_with_entries(self, producer: Producer, edit: Edit | None) -> AsyncGenerator[None, None]:
+        # Only now, after the end of any other run and its transaction, is the ledger final.
+        ledger = Ledger(self.source)
+        async for _ in ledger.load(self._admin, self._readers.ledger, _LEDGER_TIMEOUT_MS, waits=True):
+            yield
+        self._sender = sender = Sender(producer, ledger, self._limits_bytes, self._on_sent, self._leave_out)
+        async for items in self._read(ledger):
+            async for batch in self._batches(items, edit, ledger):
+                for records in sender.transactions(batch):
+                    for each in await sender.send(records):
+                        await sender.send([each])
                         yield
                     yield
                 yield
+            # A group's offsets expire, and without an epoch an entry would also hide later records.
+            if noted := [each.sending for each in items if each.state is State.OFFSET_NOTED] + self._reports:
+                await sender.note(noted)
+            yield
         # A commit returns before its markers are written, and the next preview should count these records as sent.
         async for _ in ledger.load(self._admin, self._readers.ledger, _LEDGER_TIMEOUT_MS, waits=True):
             yield
 
-    async def rehearse(self) -> AsyncGenerator[None, None]:
-        """In place of `send`, count as `sent` what waits and, if it has no copy, still has its original."""
-        ledger = Ledger(self.source)
-        async for _ in ledger.load(self._admin, self._readers.ledger, _READ_TIMEOUT_MS, waits=False):
-            yield
-        async for items in self._read(ledger):
-            async for batch in self._batches(items, None):
-                self.sent += len(batch)
+    async def _send_plainly(self, denial: KafkaError, edit: Edit | None) -> AsyncGenerator[None, None]:
+        """Send as 0.8.0 did, for users who have only the rights for that. A redrive commits its offsets to a group."""
+        if self.plan.blocked or not await self._commit_redriven(self._starts):
+            raise denial
+        async with Producer(self._writing) as producer:
+            async for items in self._read(self._surveyed):
+                async for batch in self._batches(items, edit, self._surveyed):
+                    for written in () if self._lacks_original_rights else await write(producer, batch):
+                        self._on_sent(1, written)
+                    yield
+                assert self.scan is not None, "_read has begun"
+                # An offset would hide the dead letters that only lack a right.
+                if self._lacks_original_rights or not await self._commit_redriven(self.scan.cursor):
+                    raise denial
                 yield
-            yield
+
+    async def _commit_redriven(self, offsets: Offsets) -> bool:
+        """Return False if this user may not."""
+        if (group := self._choice.share_group) is None:
+            return True
+        if (known := await self._redriven_offsets(group)) is None:
+            return False
+        wanted = {key: OffsetAndMetadata(max(offset, known.get(key, 0))) for key, offset in offsets.items()}
+        for error in (await self._admin.alter_group_offsets(REDRIVE_GROUP_PREFIX + group, wanted)).values():
+            if error is not None:
+                raise error
+        return True
+
+    def _do_without_ledger(self, error: KafkaError) -> None:
+        if self._choice.needs_ledger or error.code not in _DENIALS:
+            raise error
+        self._denial = error
+        self.notes.append(
+            f"this user cannot use {LEDGER_TOPIC}, so records may be sent twice, in this run or a later one -> allow "
+            f"Read, Write, Create and DescribeConfigs on that topic, and Write on the transactional id "
+            f"{TRANSACTIONAL_ID_PREFIX}{self._choice.topic}"
+        )
 
     async def _read(self, ledger: Ledger) -> AsyncIterator[list[_Item]]:
         choice = self._choice
@@ -309,19 +381,20 @@ class Replay:
                 yield [each.record for each in await self._decoding.select(part, wanted, decodings)]
                 part, originals, size_bytes = [], 0, 0
 
-    async def _batches(self, items: Sequence[_Item], edit: Edit | None) -> AsyncIterator[list[Outgoing]]:
+    async def _batches(
+        self, items: Sequence[_Item], edit: Edit | None, ledger: Ledger
+    ) -> AsyncIterator[list[Outgoing]]:
         """Yield what waits, at most a transaction at a time, and an empty list after each read of an original."""
         items = [it for it in items if it.state is State.WAITING and not self.plan.obstacle(it.kind.destination)]
         batch: list[tuple[_Item, ConsumerRecord]] = []
-        size_bytes = 0
+        size_bytes, self._reports = 0, []
         for item in items:
             content = None
             try:
                 batch.append((item, content := await self.complete(item.sending.record)))
                 size_bytes += len(content.value or b"")
             except NoOriginal as error:
-                self.gone += error.is_gone
-                self._leave_out(item.sending.record, str(error))
+                self._report(item.sending._replace(is_report=True), error, ledger)
             is_full = len(batch) == RECORDS_PER_TRANSACTION or size_bytes >= _BYTES_PER_TRANSACTION
             if batch and (is_full or item is items[-1]):
                 contents = [content for _, content in batch]
@@ -345,25 +418,40 @@ class Replay:
     def _on_sent(self, number: int, last: RecordMetadata) -> None:
         self.sent, self.last_written = self.sent + number, last
 
+    def _report(self, report: Sending, error: NoOriginal, ledger: Ledger) -> None:
+        self._lacks_original_rights |= error.is_denied
+        if self._choice.share_group is not None and not error.is_denied:
+            if ledger.state(report) is State.SENT:
+                self._reported_before += 1
+                return
+            self._reports.append(report)
+        self.gone += error.is_gone
+        self._leave_out(report.record, str(error))
+
     def _leave_out(self, record: ConsumerRecord, reason: str) -> None:
         self.unsent += 1
         if len(self._named) < _NAMED_MAX:
             self._named.append(f"{record.topic}/{record.partition} at offset {record.offset} is not sent: {reason}")
 
     async def _is_redriven(self, record: ConsumerRecord, letter: DeadLetter | None) -> bool:
-        if letter is None or not (group := letter.share_group):
+        if letter is None or not letter.share_group:
             return False
+        offsets = await self._redriven_offsets(letter.share_group) or {}
+        return record.offset < offsets.get(TopicPartition(record.topic, record.partition), 0)
+
+    async def _redriven_offsets(self, group: str) -> Offsets | None:
+        """Return None if this user may not read them."""
         if group not in self._redriven:
             if len(self._redriven) == _REDRIVES_MAX:
                 self._redriven.clear()
-            self._redriven[group] = {}
             try:
                 committed = await self._admin.list_group_offsets(REDRIVE_GROUP_PREFIX + group)
                 self._redriven[group] = {key: each.offset for key, each in committed.items()}
             except KafkaError as error:
                 if error.code not in (ErrorCode.GROUP_AUTHORIZATION_FAILED, ErrorCode.GROUP_ID_NOT_FOUND):
                     raise
-        return record.offset < self._redriven[group].get(TopicPartition(record.topic, record.partition), 0)
+                self._redriven[group] = {} if error.code is ErrorCode.GROUP_ID_NOT_FOUND else None
+        return self._redriven[group]
 
     def _selection_notes(self) -> list[str]:
         choice = self._choice
@@ -375,9 +463,14 @@ class Replay:
             notes.append(f"the filters saw no key and value of {letters} without a copy, for lack of the original")
         if self._offsets_noted:
             notes.append(
-                f"for {count(self._offsets_noted, 'sent record')}, a release before 0.9.0 has noted only the offset -> "
-                "if the topic has lost records since, or that release called an original deleted, check these records, "
-                "and use Send again in the console"
+                f"for {count(self._offsets_noted, 'sent record')}, a release before 0.9.0 or a redrive without "
+                f"{LEDGER_TOPIC} has noted only the offset -> if the topic has lost records since, or that run lacked "
+                "an original, check these records, and use Send again in the console"
+            )
+        if self.plan.sendable and (hidden := [group for group, offsets in self._redriven.items() if offsets is None]):
+            notes.append(
+                f"the offsets of the group {REDRIVE_GROUP_PREFIX}{hidden[0]} cannot be read, so group redrive may have "
+                "sent these dead letters before -> allow Describe on that group"
             )
         return notes
 

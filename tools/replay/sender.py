@@ -69,7 +69,7 @@ class Sender:
         #: For each sort of records, the size up to which they are known to be taken.
         self._taken_bytes: dict[tuple[str, bool], int] = {}
         self._denials: dict[str, KafkaError] = {}
-        #: How many records were written in transactions that a refusal of another record then aborted, at most.
+        #: How many records were written in transactions that then failed, at most. A refused one does not count.
         self.aborted = 0
 
     def transactions(self, records: Sequence[Outgoing]) -> Iterator[list[Outgoing]]:
@@ -125,6 +125,7 @@ class Sender:
         except _Refused as refused:
             return refused.error
         except KafkaError as error:
+            self.aborted += len(records)
             if error.code in (ErrorCode.PRODUCER_FENCED, ErrorCode.INVALID_PRODUCER_EPOCH):
                 problem = "another replay of this topic has begun, or a transaction took too long"
                 advice = "run the replay again; it sends only what is left"
@@ -137,28 +138,32 @@ class Sender:
 
     async def _write(self, records: Sequence[Outgoing]) -> list[RecordMetadata]:
         try:
-            # With the old timestamp, retention could delete a copy at once.
-            deliveries = [
-                await self._producer.send(topic, value, key=key, partition=partition, headers=headers)
-                for _, topic, partition, key, value, headers in records
-            ]
-            await self._producer.flush()
+            return await write(self._producer, records)
         except KafkaError as error:
-            raise _as_refusal(_cause(error)) from None
-        written, errors = [], []
-        for delivery in deliveries:
-            try:
-                written.append(await delivery)
-            except KafkaError as error:
-                errors.append(_cause(error))
-        if errors:
-            raise _as_refusal(next((each for each in errors if each.code in _REFUSALS), errors[0]))
-        return written
+            raise _Refused(error) if error.code in _REFUSALS else error from None
+
+
+async def write(producer: Producer, records: Sequence[Outgoing]) -> list[RecordMetadata]:
+    """Raises KafkaError, and of several a refusal."""
+    try:
+        # With the old timestamp, retention could delete a copy at once.
+        deliveries = [
+            await producer.send(topic, value, key=key, partition=partition, headers=headers)
+            for _, topic, partition, key, value, headers in records
+        ]
+        await producer.flush()
+    except KafkaError as error:
+        raise _cause(error) from None
+    written, errors = [], []
+    for delivery in deliveries:
+        try:
+            written.append(await delivery)
+        except KafkaError as error:
+            errors.append(_cause(error))
+    if errors:
+        raise next((each for each in errors if each.code in _REFUSALS), errors[0])
+    return written
 
 
 def _cause(error: KafkaError) -> KafkaError:
     return error.__cause__ if isinstance(error, AbortableError) and isinstance(error.__cause__, KafkaError) else error
-
-
-def _as_refusal(error: KafkaError) -> Exception:
-    return _Refused(error) if error.code in _REFUSALS else error

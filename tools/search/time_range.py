@@ -38,7 +38,7 @@ class TimeRange(NamedTuple):
         condition += "" if self.from_ms is None else f" && @.timestamp >= {self.from_ms}"
         return [
             f"the search left out {count(self.unread, 'later offset')}, which may have matches if timestamps are out "
-            f"of order -> to be sure, search until the end, with the condition '{condition}'"
+            f"of order -> to find those, list the records until the end, with the condition '{condition}'"
         ]
 
 

@@ -32,8 +32,8 @@ export function deadLettersTab({ show, signal, query }, topic) {
   function confirm() {
     const searched = values;
     if (visibleValues(searched) !== searched) return toast("The filters have changed, so choose the errors again");
-    const { ends, topic_id, notes } = plan;
-    const body = { ...inUtc(values), topic, ends, topic_id, kinds: [...chosen].map((group) => group.kind) };
+    const { ages, ends, topic_id, notes } = plan;
+    const body = { ...inUtc(values), ...ages, topic, ends, topic_id, kinds: [...chosen].map((group) => group.kind) };
     const totals = new Map();
     for (const { destination, waiting } of chosen) totals.set(destination, (totals.get(destination) ?? 0) + waiting);
     const rows = [...totals].map(([name, number]) => [name, name, format.number(number)]);

@@ -60,7 +60,8 @@ export function matchActions(topic, signal, valuesNow, render) {
     const obstacle = plan.groups.find((group) => group.obstacle)?.obstacle;
     async function copy() {
       if (JSON.stringify({ ...request(), to }) !== JSON.stringify(body)) return previewCopy(to);
-      const result = await run("Copying", "replay/send", { ...body, ends: plan.ends, topic_id: plan.topic_id });
+      const { ages, ends, topic_id } = plan;
+      const result = await run("Copying", "replay/send", { ...body, ...ages, ends, topic_id });
       if (result) toast(`Copied ${format.count(result.sent, "record")} to ${to}`);
     }
     const before = sum("sent") ? ` ${format.number(sum("sent"))} were copied before, and are left out.` : "";

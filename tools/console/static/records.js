@@ -70,8 +70,9 @@ export function recordsTab({ show, signal, query }, topic) {
   /** Return the next page, or nothing if the search had to start again. */
   async function request(current, place) {
     const { findings, decoding_problem } = current.latest ?? {};
-    const body = { ...inUtc(current.values), topic, findings, decoding_problem, ...place };
+    const body = { ...inUtc(current.values), ...current.ages, topic, findings, decoding_problem, ...place };
     const response = await post("records/search", body);
+    current.ages ??= response.ages;
     current.latest = response;
     current.scanned += response.scanned;
     current.found += response.records.length;

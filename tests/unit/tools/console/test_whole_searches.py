@@ -10,7 +10,7 @@ import pytest
 
 from cluster.records.record import NewRecord, build_batch
 from tests.unit.tools.console.scanning import console, fake_session
-from tools.console import record_scan, records
+from tools.console import groups, record_scan, records
 from tools.http.arguments import Arguments
 from tools.search import scan, time_range
 
@@ -81,3 +81,38 @@ def test_the_table_of_the_newest_values_is_exported():
 
     lines = "".join(step["text"] for step in asyncio.run(main())).splitlines()
     assert [json.loads(line)["offset"] for line in lines] == list(range(2, 9))
+
+
+@pytest.mark.parametrize("fixes_ages", [True, False])
+def test_the_next_page_of_a_range_of_ages_skips_nothing(monkeypatch, fixes_ages):
+    monkeypatch.setattr(groups, "time", SimpleNamespace(time=lambda: now_s))
+    now_s, search = 1000, {"topic": "t", "from": "100s", "until": "10s"}
+
+    async def main():
+        nonlocal now_s
+        async with fake_session() as (fake, session):
+            fill(fake, range(900_000, 1_000_000, 1000))
+            first = await records.search(session, Arguments(search))
+            now_s += 60
+            place = {"cursor": first["cursor"]} | (first["ages"] if fixes_ages else {})
+            return first, await records.search(session, Arguments(search | place))
+
+    assert offsets_of(asyncio.run(main())) == list(range(90 if fixes_ages else 100))
+
+
+@pytest.mark.parametrize("fixes_ages", [True, False])
+def test_what_has_reached_an_age_since_the_preview_is_not_sent(monkeypatch, fixes_ages):
+    monkeypatch.setattr(groups, "time", SimpleNamespace(time=lambda: now_s))
+    now_s, search = 1000, {"topic": "t", "to": "copy", "until": "95s"}
+
+    async def main():
+        nonlocal now_s
+        async with console() as (fake, run):
+            fill(fake, range(900_000, 910_000, 1000))
+            fake.add_topic("copy")
+            plan = (await run("replay/preview", **search))[-1]
+            now_s += 60
+            previewed = {"ends": plan["ends"]} | (plan["ages"] if fixes_ages else {})
+            return plan["groups"][0]["waiting"], (await run("replay/send", **search | previewed))[-1]["sent"]
+
+    assert asyncio.run(main()) == (5, 5)

@@ -10,7 +10,8 @@ import pytest
 from cli.failures import CommandFailed
 from cli.group import redriving
 from cli.records import run_replay
-from cluster.errors import ErrorCode
+from client.consumer.consumer import Consumer
+from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, format_uuid
 from cluster.records.record import NewRecord, build_batch
 from tests.unit.client.fake_cluster import FakeLog
@@ -18,7 +19,7 @@ from tests.unit.client.fake_groups import FakeGroup
 from tests.unit.tools.console.scanning import fake_session
 from tools.console.app import ROUTES
 from tools.http.arguments import Arguments, BadRequest
-from tools.replay.ledger import LEDGER_TOPIC
+from tools.replay.ledger import LEDGER_TOPIC, Ledger
 from tools.replay.replay import Choice
 from tools.search.selection import Selection
 
@@ -219,5 +220,58 @@ def test_a_refusal_that_was_not_foreseen_holds_nothing_back_and_its_aborted_reco
             assert set(it.copies()) == {b"1", b"2", b"4"}
             warnings = capsys.readouterr().err
             assert ("at offset 2 is not sent" in warnings, "may get 2 records twice" in warnings) == (True, True)
+
+    asyncio.run(main())
+
+
+def write_without_copy(it, offset, *own):
+    place = {"topic": b"jobs", "partition": b"0", "offset": b"%d" % offset, "group": b"workers"}
+    headers = tuple((f"__dlq.errors.{name}", text) for name, text in place.items())
+    it.log.append(build_batch([NewRecord(None, None, 1, (*headers, *own))]))
+
+
+def test_a_deleted_original_fails_only_the_first_redrive_and_its_dead_letter_keeps_waiting(world, capsys):
+    async def main():
+        async with world() as it:
+            write_without_copy(it, 99)
+            for dry_run in True, False:
+                with pytest.raises(CommandFailed, match="1 record cannot be sent"):
+                    await redriving.redrive(it.session.registry.target, "workers", dry_run=dry_run)
+            capsys.readouterr()
+            it.write(1)
+            for dry_run in True, False, False:
+                await redriving.redrive(it.session.registry.target, "workers", dry_run=dry_run)
+                assert "an earlier run has reported 1 dead letter" in capsys.readouterr().err
+            await it.replay()
+            assert (it.copies(), "at offset 0 is not sent" in capsys.readouterr().err) == ({b"1": 1}, True)
+
+    asyncio.run(main())
+
+
+def test_the_copy_of_a_job_that_has_only_headers_keeps_each_header_once(world):
+    async def main():
+        async with world() as it, Consumer(bootstrap_servers=it.fake.bootstrap_servers) as consumer:
+            own = ("task", b"7")
+            it.jobs.logs[0].append(build_batch([NewRecord(None, None, 1, (own,))]))
+            write_without_copy(it, 0, own)
+            await it.replay(wanted=Selection(headers=["task"]))
+            consumer.assign([key := TopicPartition("jobs", 0)])
+            consumer.seek(key, 1)
+            assert [each.headers for each in await consumer.poll(60_000)] == [(own,)]
+
+    asyncio.run(main())
+
+
+def test_the_records_of_a_transaction_that_fails_are_reported(world, capsys, monkeypatch):
+    async def fenced(*_):
+        raise KafkaError(ErrorCode.PRODUCER_FENCED)
+
+    async def main():
+        async with world() as it:
+            it.write(1)
+            monkeypatch.setattr(Ledger, "add", fenced)
+            with pytest.raises(KafkaError, match="another replay"):
+                await it.redrive()
+            assert (it.copies(), "may get 1 record twice" in capsys.readouterr().err) == ({b"1": 1}, True)
 
     asyncio.run(main())
