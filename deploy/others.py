@@ -174,7 +174,7 @@ def zookeeper(port: int) -> Example:
         return {
             "ports": [f"127.0.0.1:{port + number}:{port + number}"],
             "environment": environment,
-            "healthcheck": {"test": f"{check} && blumfeld-health", "interval": "1s", "retries": 90},
+            "healthcheck": {"test": f"blumfeld-health && {check}", "interval": "2s", "timeout": "60s", "retries": 90},
         }
 
     services = {

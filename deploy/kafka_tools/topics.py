@@ -22,6 +22,10 @@ from .options import Parser, ToolError, client_settings, internal, pairs
 
 T = TypeVar("T")
 
+#: This file exists in the container of a node.
+_NODE_FILE = internal("cli.container.__main__").HEALTH_FILE
+_OPEN_TIMEOUT_MS = 10_000
+
 
 def parse(arguments: Sequence[str]) -> argparse.Namespace:
     parser = Parser("kafka-topics", "topic")
@@ -53,14 +57,21 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
 def _own_broker(zookeeper: str) -> str:
     if zookeeper not in (os.environ.get("KAFKA_ZOOKEEPER_CONNECT"), os.environ.get("KAFKA_CFG_ZOOKEEPER_CONNECT")):
         raise ToolError("replace --zookeeper by --bootstrap-server with the address of a broker, as since Kafka 3")
-    with open(internal("cli.container.__main__").HEALTH_FILE) as file:
+    with open(_NODE_FILE) as file:
         return f"{file.readline().strip()}:{file.readline().strip()}"
+
+
+def _may_be_health_check(options: argparse.Namespace) -> bool:
+    """A set-up container relies on the tool to wait for the broker, but health checks that wait would pile up."""
+    return (options.list or options.describe) and os.path.exists(_NODE_FILE)
 
 
 async def main(arguments: Sequence[str]) -> int:
     options = parse(arguments)
     async with Admin(client_settings(options)) as admin:
         try:
+            if _may_be_health_check(options):
+                await admin.open(_OPEN_TIMEOUT_MS)
             await (_create(admin, options) if options.create else _act_on_matches(admin, options))
         except (KafkaError, ToolError) as error:
             print(f"Error while executing topic command : {error}")
