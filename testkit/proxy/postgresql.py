@@ -25,8 +25,8 @@ _MARKER: Final = re.compile(rb"blumfeld_fault_(\w{5})_(\d)")
 _COMPLETIONS: Final = b"123C"
 _LITERAL_OR_COMMENT: Final = re.compile(r"'[^']*'|--[^\n]*|/\*.*?(?:\*/|\Z)", re.DOTALL)
 _WRITE: Final = re.compile(
-    r"(?:with\b.*?[()]\s*)?(?:delete\s+from\b|(?:insert\s+into|merge\s+into|update(?:\s+only)?|call)\s+([\w.]+))"
-    r"|copy\s+([\w.]+)[^()]*?(?:\([^()]*\))?\s*\bfrom\s+stdin",
+    r"(?:with\b.*?[()]\s*)?(?:delete\s+from\b|(insert|merge|update|call)(?:\s+(?:into|only))?\s+([\w.]+))"
+    r"|(copy)\s+([\w.]+)[^()]*?(?:\([^()]*\))?\s*\bfrom\s+stdin",
     re.DOTALL,
 )
 _BOUNDARY: Final = re.compile(r"(begin|start)\b|(commit|end)\b|(rollback|abort)\b(?!.*\bto\b)", re.DOTALL)
@@ -34,10 +34,10 @@ _VERBS: Final = ("begin", "commit", "rollback")
 
 
 class _Statement(NamedTuple):
-    """One SQL statement: "write", "read" or one of `_VERBS`, and the table in which it stores data."""
+    """One SQL statement: "write", "read" or one of `_VERBS`, and the target of a write that stores data."""
 
     verb: str
-    table: str = ""
+    target: str = ""
 
 
 def _statements(sql: bytes) -> list[_Statement]:
@@ -45,7 +45,8 @@ def _statements(sql: bytes) -> list[_Statement]:
     plain = _LITERAL_OR_COMMENT.sub(" ", sql.decode(errors="replace")).lower().replace('"', "")
     for text in filter(None, map(str.strip, plain.split(";"))):
         if write := _WRITE.match(text):
-            found.append(_Statement("write", write[1] or write[2] or ""))
+            command, table = write[1] or write[3], write[2] or write[4]
+            found.append(_Statement("write", f"{command.upper()} {table}" if table else ""))
         elif boundary := _BOUNDARY.match(text):
             found.append(_Statement(_VERBS[(boundary.lastindex or 0) - 1]))
         else:
@@ -176,8 +177,8 @@ class Session:
                 self._is_in_transaction = verb == "begin"
                 self._has_written &= self._is_in_transaction
         effect = next((each for each in (Effect.WRITE, Effect.COMMIT, Effect.READ) if each in effects), Effect.UNKNOWN)
-        table = next((each.table for each in statements if each.table), "")
-        return Request(message, effect, POSTGRESQL, table, is_autocommit=not self._is_in_transaction)
+        target = next((each.target for each in statements if each.target), "")
+        return Request(message, effect, POSTGRESQL, target, is_autocommit=not self._is_in_transaction)
 
     def _respond(self, message: bytes) -> list[bytes]:
         earlier = self._withheld or []

@@ -1,6 +1,7 @@
 """Relays TCP connections to a database or an API, and holds, cuts or fails their requests."""
 
 import asyncio
+import re
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
@@ -15,6 +16,8 @@ from testkit.proxy.sink_requests import HTTP, Request, http_error, read_request
 _READ_BYTES: Final = 2**16
 _HELD_BYTES_MAX: Final = 64 * 2**20
 _HOLD_CHECK_S: Final = 0.02
+#: A sink has stored nothing yet when it asks for the data: HTTP's status 100, and PostgreSQL's CopyInResponse.
+_ASKS_FOR_DATA: Final = re.compile(rb"HTTP/1\.1 100 .*|(?:[123n]\0\0\0\x04)*G\0.{6}[\0\x01]*", re.DOTALL)
 
 
 @dataclass(eq=False)
@@ -185,8 +188,7 @@ class _Connection:
     async def _pass_responses(self, from_sink: asyncio.StreamReader) -> None:
         with suppress(OSError):
             while data := await from_sink.read(_READ_BYTES):
-                # The sink has stored nothing when it asks for the body of a request.
-                if self._loses_response and not data.startswith(b"HTTP/1.1 100 "):
+                if self._loses_response and not _ASKS_FOR_DATA.fullmatch(data):
                     break
                 self._to_client.write(self._postgresql.responses(data) if self._postgresql else data)
                 await self._to_client.drain()

@@ -41,7 +41,7 @@ class Request(NamedTuple):
     effect: Effect = Effect.UNKNOWN
     #: Empty if the relay does not know the protocol.
     protocol: str = ""
-    #: The table, path or command with which a write stores data. Empty for a deletion, and if unknown.
+    #: How a write stores data: "INSERT bills", "POST /bills" or "SET". Empty for a deletion, and if unknown.
     target: str = ""
     #: Whether the write is certainly in no open transaction.
     is_autocommit: bool = False
@@ -58,7 +58,7 @@ def read_request(data: bytes) -> Request:
             return Request(data, Effect.READ, HTTP)
         # The parts of a path that have digits are usually ids.
         path = b"".join(_PATH_WORD.findall(line[2])).decode() or "/"
-        return Request(data, Effect.WRITE, HTTP, "" if line[1] == b"DELETE" else path)
+        return Request(data, Effect.WRITE, HTTP, "" if line[1] == b"DELETE" else f"{line[1].decode()} {path}")
     if _REDIS_COMMAND.match(data):
         names = [each.decode().upper() for each in _REDIS_COMMAND.findall(data)]
         target = next(filter(_REDIS_WRITE.fullmatch, names), "")

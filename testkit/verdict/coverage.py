@@ -1,14 +1,18 @@
 """Lists what a series of scenarios has not tested, so that a pass claims no more than was shown. No I/O."""
 
 from collections.abc import Collection, Mapping, Sequence
+from typing import Final
 
 from client.wording import count
+from testkit.proxy.sink_requests import Effect
 from testkit.verdict.fields import CHECK
 from testkit.verdict.findings import Verdict
 from testkit.verdict.plan import Plan
 from testkit.verdict.reference import Reference
 from testkit.verdict.report import Result
 from testkit.verdict.sinks import SinkUse
+
+_NAMES_MAX: Final = 5
 
 
 def untested(
@@ -47,6 +51,12 @@ def untested_at_sinks(plan: Plan, uses: Mapping[str, SinkUse]) -> list[str]:
             lines.append(f"whether a fault at {variable} has hit a write, as none of its requests is a readable write")
         if not use.can_get_errors:
             lines.append(f"error responses from {variable}, as only PostgreSQL and HTTP/1 without TLS get those")
+            continue
+        if use.has_writes and Effect.READ in use.effects:
+            lines.append(f"error responses to the reads at {variable}, even if they call a function that writes")
+        if targets := use.targets_without_lone_error:
+            names = ", ".join(targets[:_NAMES_MAX]) + (", ..." if targets[_NAMES_MAX:] else "")
+            lines.append(f"whether the program checks {names} at {variable}, as no error hits only those")
     return lines
 
 

@@ -7,6 +7,7 @@ import time
 from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
+from dataclasses import replace
 from functools import partial
 from itertools import pairwise
 from typing import Final, Literal, NamedTuple
@@ -221,7 +222,7 @@ async def _fail_inside_a_batch(trial: Trial, step: Step) -> None:
     trial.clear_faults(step.fault)
     if not step.fault.fired:
         _note_missed(trial, [step])
-    elif trial.is_running and not trial.is_done_with_input:
+    elif _is_still_trying(trial):
         # A program that has stopped its work would meet no further error.
         await trial.stop()
     if not trial.is_running:
@@ -237,9 +238,10 @@ def _note_missed(trial: Trial, steps: Sequence[Step]) -> None:
 async def _fail_in_turn(trial: Trial, steps: Sequence[Step]) -> None:
     """Give a sink each fault briefly, and the last one until the program gives up or the time is over.
 
-    The faults follow each other without a pause, so a program that keeps trying uses up its attempts.
+    The faults follow each other without a pause, so a program that keeps trying uses up its attempts. One that gives
+    up may treat each fault differently, so it then gets those in full at which it was still trying.
     """
-    first, last = steps[0].fault, steps[-1].fault
+    first = steps[0].fault
     earlier_count = trial.fed_count
     trial.add_sink_fault(first)
     # With a single record in work, all attempts are for that record.
@@ -248,13 +250,34 @@ async def _fail_in_turn(trial: Trial, steps: Sequence[Step]) -> None:
         return
     share = min(_PART, max(_FEW, trial.fed_count - earlier_count) / len(trial.stage.records))
     began = time.monotonic()
+    brief_s = trial.stage.plan.hold_ms / 1000 * _BRIEF
+    cut_short = []
     for earlier, step in pairwise(steps):
-        await trial.until(lambda: trial.is_done_with_input, trial.stage.plan.hold_ms / 1000 * _BRIEF)
+        await trial.until(lambda: trial.is_done_with_input, brief_s)
+        if earlier.fault.fired and _is_still_trying(trial):
+            cut_short.append(earlier)
         trial.clear_faults(earlier.fault)
         if await _hit_next_attempt(trial, step.fault, share):
             began = time.monotonic()
-    await _await_giving_up(trial, last, began)
+    if await _await_giving_up(trial, steps[-1], began):
+        again = [Step(each.name, replace(each.fault, fired=0)) for each in cut_short]
+        for earlier, step in pairwise((steps[-1], *again)):
+            trial.clear_faults(earlier.fault)
+            await _hit_next_attempt(trial, step.fault, share)
+            await _await_giving_up(trial, step, time.monotonic())
+        steps = [*steps, *again]
+    elif cut_short:
+        _note_cut_short(trial, cut_short, brief_s)
     _note_missed(trial, steps)
+
+
+def _is_still_trying(trial: Trial) -> bool:
+    return trial.is_running and not trial.is_done_with_input
+
+
+def _note_cut_short(trial: Trial, steps: Sequence[Step], seconds: float) -> None:
+    names = ", ".join(each.name for each in steps)
+    trial.gaps.append(f"{names} for more than {seconds:g} s, as the program was not done -> raise --hold")
 
 
 async def _hit_next_attempt(trial: Trial, fault: SinkFault, share: float) -> bool:
@@ -279,19 +302,19 @@ async def _hit_next_attempt(trial: Trial, fault: SinkFault, share: float) -> boo
     return is_over
 
 
-async def _await_giving_up(trial: Trial, fault: SinkFault, began: float) -> None:
-    """Wait until the program has exited or is done with its input. Errors last longer while its attempts are few."""
+async def _await_giving_up(trial: Trial, step: Step, began: float) -> bool:
+    """Return whether the program exits or finishes its input in time. Errors last longer while its attempts are few."""
     hold_s = trial.stage.plan.hold_ms / 1000
     limit_s = hold_s if trial.aim.with_errors else _refusal_s(trial)
 
     def is_over() -> bool:
-        may_back_off = trial.aim.with_errors and fault.fired < _ATTEMPTS_MIN
+        may_back_off = trial.aim.with_errors and step.fault.fired < _ATTEMPTS_MIN
         return time.monotonic() - began > (2 * limit_s if may_back_off else limit_s)
 
     await trial.until(lambda: trial.is_done_with_input or is_over(), 2 * limit_s)
-    if trial.is_running and not trial.is_done_with_input:
-        seconds = time.monotonic() - began
-        trial.gaps.append(f"failures for more than {seconds:.0f} s, as the program was not done -> raise --hold")
+    if is_trying := _is_still_trying(trial):
+        _note_cut_short(trial, [step], round(time.monotonic() - began))
+    return not is_trying
 
 
 async def _ack_lost(trial: Trial) -> None:

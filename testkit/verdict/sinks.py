@@ -99,6 +99,18 @@ class SinkUse:
     def can_get_errors(self) -> bool:
         return self.protocol in _ERRORS
 
+    @property
+    def _repeated_targets(self) -> list[str]:
+        """The most used come first. A path that occurs once may have an id in it."""
+        return [name for name, times in self.targets.most_common() if times > 1]
+
+    @property
+    def targets_without_lone_error(self) -> list[str]:
+        """The targets that fail only together with others."""
+        repeated = self._repeated_targets
+        lone = repeated[: _LONE_TARGETS_MAX if len(repeated) > 1 else 0]
+        return [name for name in self.targets if name not in lone] if len(self.targets) > 1 else []
+
     def is_work(self, request: Request) -> bool:
         """Return whether a fault should hit this request: a write, or else a read, or else anything."""
         if self.has_writes:
@@ -128,8 +140,7 @@ class SinkUse:
         steps = [step(each) for each in brief]
         if Effect.COMMIT in self.effects:
             steps.append(step(_SERIALIZATION_FAILURE, " at a commit", lambda request: request.effect is Effect.COMMIT))
-        # A path that occurs once has an id in it.
-        targets = [name for name, times in self.targets.most_common(_LONE_TARGETS_MAX) if times > 1]
+        targets = self._repeated_targets[:_LONE_TARGETS_MAX]
         if len(targets) > 1:
             steps += [step(lasting, f" only for {name}", partial(self._spares_others, name)) for name in targets]
         return [*steps, step(lasting)]

@@ -145,7 +145,7 @@ def test_faults_reach_postgresql(tmp_path):
         # A write whose response is lost has been stored, so ignoring that error loses nothing.
         verdicts = {"writes-held": "right", "writes-refused": "lost", "ack-lost": "right"}
         printed = judge(tmp_path, f"--sink DATABASE_URL={url} {commands}", "postgres ignores-errors", verdicts, 11)
-    assert "write at DATABASE_URL: bills  [error 40P01]" in printed
+    assert "write at DATABASE_URL: INSERT bills  [error 40P01]" in printed
     assert "likely    a failed write is ignored -> retry until the write succeeds" in printed
     assert "hunter2" not in printed
 

@@ -4,17 +4,19 @@ import asyncio
 import socket
 from contextlib import aclosing, asynccontextmanager
 
+import pytest
+
 from testkit.proxy.sink_relay import SinkFault, SinkRelay
 
 
 @asynccontextmanager
-async def relayed():
+async def relayed(read=asyncio.StreamReader.readline):
     """Yield a relay, a function that sends a line through it, and the lines that an echo server has got."""
     received, writers = [], []
 
     async def echo(reader, writer):
         writers.append(writer)
-        while line := await reader.readline():
+        while line := await read(reader):
             received.append(line)
             writer.write(line)
         writer.close()
@@ -79,12 +81,15 @@ def test_a_refused_request_does_not_arrive_and_one_with_a_lost_response_does():
     asyncio.run(main())
 
 
-def test_a_response_is_lost_only_after_the_body_that_the_sink_has_asked_for():
+@pytest.mark.parametrize(
+    "asking", [b"HTTP/1.1 100 Continue\n", b"G\0\0\0\x09\0\0\1\0\0", b"2\0\0\0\4G\0\0\0\x09\1\0\1\0\1"]
+)
+def test_a_response_is_lost_only_after_the_body_that_the_sink_has_asked_for(asking):
     async def main():
-        async with relayed() as (relay, send, received):
+        async with relayed(lambda reader: reader.read(100)) as (relay, send, _):
             relay.faults[:] = [SinkFault("lose-response", 1)]
-            reader, writer = await send(b"HTTP/1.1 100 Continue\n")
-            assert await reader.readline() == received[0]
+            reader, writer = await send(asking)
+            assert await reader.readexactly(len(asking)) == asking
             writer.write(b"body\n")
             assert await reader.read() == b""
 

@@ -88,9 +88,24 @@ def test_a_limit_of_attempts_is_reached(monkeypatch, pauses):
     assert run(monkeypatch, lambda _, attempt: [*pauses, "skip"][attempt - 1]).skipped
 
 
+@pytest.mark.parametrize("pauses", [[1] * 3, [0.5] * 9, [1, 2, 4, 8]])
+@pytest.mark.parametrize("retried", ["429", "500", "503"])
+def test_a_limit_of_attempts_is_reached_although_other_statuses_end_the_program(monkeypatch, retried, pauses):
+    def react(status, attempt):
+        return [*pauses, "skip"][attempt - 1] if status == retried else "exit"
+
+    assert run(monkeypatch, react).skipped
+
+
+def test_each_status_that_ended_before_the_program_gave_up_is_named(monkeypatch):
+    assert run(monkeypatch, lambda *_: 0.2).gaps[1].startswith("status 429, status 500 for more than 1.5 s")
+    (gap,) = run(monkeypatch, lambda status, _: 0.2 if status == "429" else "exit").gaps
+    assert gap.startswith("status 429 for more than 12 s")
+
+
 @pytest.mark.parametrize(("pause", "seconds"), [(0.2, 12), (3, 24)])
 def test_a_program_that_keeps_trying_is_named(monkeypatch, pause, seconds):
-    assert run(monkeypatch, lambda *_: pause).gaps[0].startswith(f"failures for more than {seconds} s")
+    assert run(monkeypatch, lambda *_: pause).gaps[0].startswith(f"status 503 for more than {seconds} s")
 
 
 def test_a_status_that_the_program_never_got_is_named(monkeypatch):

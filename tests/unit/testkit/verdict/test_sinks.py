@@ -1,9 +1,12 @@
 """A sink's address changes only in its host and port, and its writes are told from its other requests."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from testkit.proxy.postgresql import Session
 from testkit.proxy.sink_requests import read_request
+from testkit.verdict.coverage import untested_at_sinks
 from testkit.verdict.sinks import SinkUse, parse_sink
 from tests.unit.testkit.proxy.test_postgresql import STARTUP, query
 
@@ -80,10 +83,34 @@ def test_each_write_of_the_work_gets_an_error_that_no_earlier_one_hides():
     assert hits(use_of(sql(*work, *work)).errors(), requests) == {
         "error 40P01": [2, 3, 4, 5],
         "error 40001 at a commit": [4],
-        "error 53100 only for bills": [2, 5],
-        "error 53100 only for totals": [3, 5],
+        "error 53100 only for INSERT bills": [2, 5],
+        "error 53100 only for UPDATE totals": [3, 5],
         "error 53100": [2, 3, 4, 5],
     }
+
+
+@pytest.mark.parametrize(
+    "requests",
+    [
+        sql("insert into bills", "update bills set n = 1")[1:],
+        sql("with old as (select 1) update bills set n = 1", "copy bills from stdin")[1:],
+        [*map(read_request, (b"POST /bills HTTP/1.1\r\n", b"PUT /bills/17 HTTP/1.1\r\n"))],
+    ],
+)
+def test_different_writes_to_one_place_fail_alone(requests):
+    assert list(hits(use_of(requests * 2).errors(), requests).values())[-3:] == [[0], [1], [0, 1]]
+
+
+def test_writes_that_never_fail_alone_are_named():
+    use = use_of(sql(*[f"insert into {table}" for table in "abcdef"] * 2))
+    (line,) = untested_at_sinks(SimpleNamespace(sinks=[use]), {"URL": use})
+    assert line.startswith("whether the program checks INSERT e, INSERT f at URL")
+
+
+def test_reads_beside_writes_get_no_errors_and_are_named():
+    use = use_of(sql("insert into log", "select store_bill(1)"))
+    (line,) = untested_at_sinks(SimpleNamespace(sinks=[use]), {"URL": use})
+    assert line.startswith("error responses to the reads at URL")
 
 
 def test_a_single_error_hits_the_middle_of_a_batch_unless_the_batch_is_one_write():
