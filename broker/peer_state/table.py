@@ -31,8 +31,9 @@ _NEVER_MS: Final = -(1 << 62)
 class _Broker:
     #: When the newest call with an outcome began.
     asked_ms: int = _NEVER_MS
-    #: The time and the offset of the last response. A broker before 0.8.0 sends no offset.
+    #: The time of the last prompt response. Only such a response gives a reading of the broker's clock.
     heard_ms: int = _NEVER_MS
+    #: The offset of the last response. A broker before 0.8.0 sends none.
     metadata_offset: int | None = None
     #: Whether the newest call has found a closed port. None if that call has not failed.
     is_down: bool | None = None
@@ -113,9 +114,11 @@ class PeerTable:
         return self._brokers.setdefault(broker.broker_id, _Broker())
 
     def on_response(self, broker: BrokerImage, asked_ms: int, wall_ms: int, metadata_offset: int | None) -> None:
-        if asked_ms >= self._row(broker).asked_ms:
-            self._brokers[broker.broker_id] = _Broker(asked_ms, self.clock.now_ms(), metadata_offset)
-        if self.is_prompt(asked_ms):
+        row, is_prompt = self._row(broker), self.is_prompt(asked_ms)
+        if asked_ms >= row.asked_ms:
+            heard_ms = self.clock.now_ms() if is_prompt else row.heard_ms
+            self._brokers[broker.broker_id] = _Broker(asked_ms, heard_ms, metadata_offset)
+        if is_prompt:
             self._on_clock(broker.broker_id, broker.machine, wall_ms)
 
     def on_failure(self, broker: BrokerImage, asked_ms: int, *, is_port_closed: bool) -> None:

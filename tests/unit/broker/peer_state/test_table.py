@@ -268,4 +268,14 @@ def test_a_broker_that_was_unregistered_is_forgotten():
 def test_a_clock_that_was_read_before_a_stall_is_left_out():
     broker = Broker()
     broker.call(1, 10, TIMEOUT_MS + TICK_MS + 1)
-    assert (origins_after(broker), broker.peers.has_heard_a_broker()) == ([], True)
+    assert broker.peers.needs_controllers()
+    assert (origins_after(broker), broker.peers.has_heard_a_broker()) == ([], False)
+
+
+def test_a_late_response_keeps_the_time_of_the_last_prompt_one():
+    broker = Broker(image_of(1, 2))
+    broker.call(1, 10)
+    broker.call(1, 11, RECENT_MS)
+    assert (broker.peers.is_behind(), broker.peers.is_current(unless_down=False)) == (True, False)
+    broker.clock.advance(1)
+    assert (broker.peers.is_behind(), broker.peers.has_heard_a_broker()) == (False, True)
