@@ -167,6 +167,10 @@ class Evidence:
         self._last_write_fault = ""
         #: Whether the program has written nothing since it first committed past a failed write.
         self._may_be_closing = False
+        self._has_failed_since_start = False
+        #: Whether a start has committed after its own failed write, and after SIGTERM.
+        self._has_committed_after_failure = False
+        self._has_committed_at_stop = False
         self._has_aborted = False
         self._has_lost_commit_response = False
         self._apis: set[str] = set()
@@ -179,12 +183,20 @@ class Evidence:
         habits = (each for each in _EXPLANATIONS[verdict] if not (is_sink and each in _OF_PRODUCERS))
         return next((Cause(each, self._facts[each]) for each in habits if each in self._facts), None)
 
+    def possible(self, usual: Habit, *, is_sink: bool) -> Habit | None:
+        """Return a scenario's usual habit if the requests allow it, or else the habit that remains."""
+        # If a program commits nothing after the fault, the commit that loses records has come before it.
+        others = [Habit.EARLY_COMMIT] if usual in (Habit.IGNORED_ERROR, Habit.COMMIT_AT_CLOSE) else []
+        return next((each for each in (usual, *others) if self.allows(each, is_sink=is_sink)), None)
+
     def allows(self, habit: Habit, *, is_sink: bool) -> bool:
         """Return whether the program can have a habit, although no fact points to it."""
         match habit:
             case Habit.IGNORED_ERROR:
-                return self.has_failed_write
-            case Habit.EARLY_COMMIT | Habit.OVERTAKING_COMMIT | Habit.COMMIT_AT_CLOSE:
+                return self._has_committed_after_failure
+            case Habit.COMMIT_AT_CLOSE:
+                return self._has_committed_at_stop and self.has_committed_during_faults
+            case Habit.EARLY_COMMIT | Habit.OVERTAKING_COMMIT:
                 return self.has_committed_during_faults
             case Habit.EARLY_MARKER:
                 return is_sink
@@ -196,7 +208,11 @@ class Evidence:
         """Note a write to a topic or a sink. `action` is that of its fault, or empty."""
         self._last_write_fault = action
         self.has_failed_write |= action in _FAILURES
+        self._has_failed_since_start |= action in _FAILURES
         self._may_be_closing = False
+
+    def on_start(self) -> None:
+        self.is_stopping = self._has_failed_since_start = False
 
     def on_exit(self) -> None:
         """Note that the program has ended by itself."""
@@ -209,6 +225,8 @@ class Evidence:
     def on_commit(self, *, is_write_held: bool, is_answer: bool = False) -> None:
         """Note that the program has called some input done: by a commit, or by its answer to a caller."""
         done = "an id was accepted" if is_answer else "offsets were committed"
+        self._has_committed_after_failure |= self._has_failed_since_start
+        self._has_committed_at_stop |= self.is_stopping
         if self._last_write_fault in _FAILURES:
             self._may_be_closing |= not is_answer and Habit.IGNORED_ERROR not in self._facts
             self.note(Habit.IGNORED_ERROR, f"{done} after a failed write, and before any further write")

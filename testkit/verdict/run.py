@@ -275,6 +275,6 @@ def _with_cause(result: Result, evidence: Evidence, usual: Habit | None = None, 
     is_sink = bool(aim.sinks) if aim else all(each.topic == CHECK for each in result.finding.records)
     if cause := evidence.cause_of(result.finding.verdict, is_sink=is_sink):
         return replace(result, habit=cause.habit.text(is_sink=is_sink), evidence=cause.fact)
-    if usual and evidence.allows(usual, is_sink=is_sink):
-        return replace(result, habit=usual.text(is_sink=is_sink))
+    if usual and (habit := evidence.possible(usual, is_sink=is_sink)):
+        return replace(result, habit=habit.text(is_sink=is_sink))
     return result

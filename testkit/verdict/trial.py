@@ -285,7 +285,7 @@ class Trial:
         self._work_at_start = work
         self._active_at = time.monotonic()
         self.traffic.starts.append(ProgramStart())
-        self.evidence.is_stopping = False
+        self.evidence.on_start()
         self._program = self.stage.start_program()
 
     async def start(self) -> None:

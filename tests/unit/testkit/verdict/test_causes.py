@@ -85,8 +85,22 @@ def test_a_habit_is_possible_only_after_the_requests_that_it_needs(habit):
     evidence = Evidence()
     assert not evidence.allows(habit, is_sink=True)
     evidence.on_write("error")
+    evidence.on_commit(is_write_held=False)
     evidence.has_committed_during_faults = True
     assert evidence.allows(habit, is_sink=True)
+
+
+@pytest.mark.parametrize("usual", [Habit.IGNORED_ERROR, Habit.COMMIT_AT_CLOSE])
+@pytest.mark.parametrize("ends", [False, True])
+def test_a_program_that_ends_at_a_fault_without_a_commit_has_committed_too_early(usual, ends):
+    evidence = Evidence()
+    evidence.has_committed_during_faults = evidence.is_stopping = True
+    evidence.on_write("error")
+    if ends:
+        evidence.on_start()
+    evidence.on_write("")
+    evidence.on_commit(is_write_held=False)
+    assert evidence.possible(usual, is_sink=True) is (Habit.EARLY_COMMIT if ends else usual)
 
 
 @pytest.mark.parametrize("habit", Habit)
