@@ -100,7 +100,7 @@ class Cluster:
             tls=_load_tls(config),
             credentials=_load_credentials(config, self.clock),
         )
-        self._dialer = Dialer(config.bootstrap_servers, settings, self.clock, self.metadata, self._ask_bootstrap)
+        self._dialer = Dialer(settings, self.clock, self.metadata, self._ask_bootstrap)
         self._connections: dict[tuple[Endpoint, Channel], Connection] = {}
         self._opening: dict[tuple[Endpoint, Channel], asyncio.Task[Connection]] = {}
         #: The timeout of each pending connection attempt, kept so that the attempt can be ended early.
@@ -532,7 +532,7 @@ class Cluster:
     async def _open(self, key: tuple[Endpoint, Channel]) -> Connection:
         try:
             async with asyncio.timeout(None) as self._open_timeouts[key]:
-                connection = await self._dialer.open(key[0])
+                connection = await self._dialer.open(key[0], self.config.bootstrap_servers)
         except TimeoutError:
             raise disconnected(f"broker {key[0]}", _FENCED_REASON) from None
         except AuthenticationError as error:

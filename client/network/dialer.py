@@ -17,6 +17,7 @@ from client.errors import ClientError, disconnected
 from client.network.connection import Connection, ConnectionSettings
 from client.network.metadata import MetadataCache
 from client.network.problem_log import warn_of_address
+from cluster.config.addresses import is_loopback
 from cluster.errors import ErrorCode
 from cluster.ids import Endpoint
 from cluster.seams import Clock
@@ -50,14 +51,12 @@ class Dialer:
 
     def __init__(
         self,
-        bootstrap_servers: Collection[Endpoint],
         settings: ConnectionSettings,
         clock: Clock,
         metadata: MetadataCache,
         ask_bootstrap: Callable[[], Awaitable[None]],
     ) -> None:
         self.cluster_id: str | None = None
-        self._bootstrap_servers = bootstrap_servers
         self._settings = settings
         self._clock = clock
         self._metadata = metadata
@@ -65,15 +64,15 @@ class Dialer:
         #: Advertised address -> the address at which its broker was last reached, which may be the same.
         self._reached: dict[Endpoint, Endpoint] = {}
 
-    async def open(self, endpoint: Endpoint) -> Connection:
+    async def open(self, endpoint: Endpoint, bootstrap_servers: Collection[Endpoint]) -> Connection:
         """Connect to a bootstrap server, or to the broker that advertises `endpoint`. Raises ClientError."""
-        if endpoint in self._bootstrap_servers:
+        if endpoint in bootstrap_servers:
             return await self._connect(endpoint)
         if self.cluster_id is None:
             await self._ask_bootstrap()
         advertised = {broker.endpoint: node_id for node_id, broker in self._metadata.brokers.items()}
         node_id, reached = advertised.get(endpoint), self._reached.get(endpoint)
-        others = [each for each in self._bootstrap_servers if each not in advertised]
+        others = [each for each in bootstrap_servers if each not in advertised]
         # If an address has worked, its failure means that the broker is down, which callers must learn at once.
         if node_id is None or reached == endpoint or not others:
             connection = await self._connect_to_cluster(endpoint)
@@ -112,20 +111,24 @@ class Dialer:
         found = None
         try:
             await asyncio.wait([direct], timeout=_PATIENCE_S)
-            if not direct.done() or direct.exception():
+            if not direct.done() or direct.exception() or self._may_be_copy(endpoint, others):
                 found = await self._search(node_id, others)
             if found is None:
                 found = await direct
-                return found
-            error = direct.exception() if direct.done() else None
-            reason = error.message if isinstance(error, ClientError) else "no response in time"
-            warn_of_address(
-                f"broker {node_id} advertises {endpoint} ({reason}), so {found.endpoint} is used instead; "
-                "other clients need a correct advertised.listeners"
-            )
+            elif (error := direct.exception() if direct.done() else None) or not direct.done():
+                reason = error.message if isinstance(error, ClientError) else "no response in time"
+                warn_of_address(
+                    f"broker {node_id} advertises {endpoint} ({reason}), so {found.endpoint} is used instead; "
+                    "other clients need a correct advertised.listeners"
+                )
             return found
         finally:
             _discard([direct], found)
+
+    def _may_be_copy(self, endpoint: Endpoint, others: list[Endpoint]) -> bool:
+        """Copies of one compose file share a cluster id and advertise one local port, so the id proves nothing."""
+        is_bootstrap = any(is_loopback(each.host) and each.port == endpoint.port for each in others)
+        return len(self._metadata.brokers) == 1 and is_loopback(endpoint.host) and not is_bootstrap
 
     async def _search(self, node_id: int, endpoints: list[Endpoint]) -> Connection | None:
         """Return a connection to the broker through any of `endpoints`, or None."""

@@ -3,6 +3,7 @@
 import asyncio
 import functools
 import socket
+from dataclasses import replace
 
 import pytest
 
@@ -132,4 +133,32 @@ async def test_the_failure_of_an_address_that_has_worked_starts_no_search():
         with pytest.raises(ClientError, match="Connection refused"):
             await cluster.connection(2, Channel.FETCH)
         assert fake.brokers[1].connections == 1
+        await cluster.close()
+
+
+@pytest.mark.parametrize("action", ACTIONS)
+@on_loop
+async def test_a_single_broker_is_not_confused_with_a_local_one_of_the_same_cluster_id(action):
+    async with FakeCluster(1) as own, FakeCluster(1) as other:
+        servers = own.bootstrap_servers
+        own.add_topic("orders"), other.add_topic("orders")
+        own.brokers[1].endpoint = other.brokers[1].endpoint
+        await ACTIONS[action](servers)
+    assert {request.api for _, request in other.requests} <= IDENTIFYING
+    assert {request.api for _, request in own.requests} - IDENTIFYING
+
+
+@pytest.mark.parametrize("has_connected", [False, True])
+@on_loop
+async def test_a_client_follows_its_new_bootstrap_servers_to_another_cluster(has_connected):
+    """The console does this when a local cluster is created again at other ports."""
+    async with FakeCluster(1) as first, FakeCluster(2) as second:
+        second.cluster_id, cluster = "second", cluster_of(first.bootstrap_servers)
+        if has_connected:
+            await cluster.refresh(cluster.deadline())
+        await first.brokers[1].stop()
+        second.add_topic("orders")
+        cluster.config = replace(cluster.config, bootstrap_servers=(second.brokers[1].endpoint,))
+        await cluster.wait_for_topic("orders", cluster.deadline(5000))
+        assert (await cluster.connection(2)).is_open
         await cluster.close()
