@@ -103,8 +103,10 @@ def run_node() -> int:
     from node.runtime.logs import set_up_logging
     from node.runtime.serving import serve_settings
 
+    unlogged: Sequence[str] = ()
     try:
         settings = read_container(os.environ)
+        unlogged = settings.node.warnings
         config = node_config(BrokerProperties.of(settings.node.values))
         if not has_several_disks(config):
             check_writable(config.log_dir)
@@ -135,9 +137,12 @@ def run_node() -> int:
             _start_helper("topics")
         if settings.ensemble_port is not None:
             _start_helper("ensemble_port", str(settings.ensemble_port), str(bind.port), values[VOTERS])
-        warnings = (*settings.node.warnings, *unused_settings(settings, config))
+        warnings, unlogged = (*unlogged, *unused_settings(settings, config)), ()
         return serve_settings(replace(settings.node, values=values, warnings=warnings))
     except (ConfigError, OSError) as error:
+        # A warning may name the cause, or the next thing to change.
+        for warning in unlogged:
+            print(f"Warning: {warning}", file=sys.stderr)
         print(f"Error: this node cannot start: {error}", file=sys.stderr)
         return 1
 

@@ -178,6 +178,11 @@ def unused_settings(settings: ContainerSettings, config: NodeConfig, root: Path 
         yield f"the controller creates the users for SCRAM: set {_variable(_USERS_KEY)} in ZooKeeper's service"
     if any(_under_root(root, _INIT_SCRIPTS).glob("*")):
         yield f"the scripts in {_INIT_SCRIPTS} are not run: use {CREATE_TOPICS}, or a container that runs them"
+    if settings.zookeeper_servers and config.is_secured:
+        yield (
+            f"client listeners are secured, but anyone who reaches the controller at {settings.zookeeper_servers[0]} "
+            "can change the cluster, its users and ACLs: keep that port private"
+        )
 
 
 def _variable(key: str) -> str:

@@ -64,7 +64,7 @@ def wait_for_voters(addresses: Sequence[Endpoint], single_node_cure: str, report
     if len(addresses) > 1 and "," not in voters:
         raise ConfigError(
             f"zookeeper.connect names several servers, but {address} has no list of servers, so brokers could form "
-            "separate clusters: name only that server"
+            f"separate clusters: name only {min(map(str, addresses))}, in every broker"
         )
     return voters
 

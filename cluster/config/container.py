@@ -53,7 +53,8 @@ ZOOKEEPER_BROKER_VOLUME: Final = "/kafka"
 ADDRESS_VARIABLES: Final = re.compile(r"KAFKA_(?:CFG_)?(ADVERTISED_HOST_NAME|ADVERTISED_PORT|PORT)")
 
 _ALONE: Final = (
-    f"this node is a cluster of its own: for several brokers, give each the same {zookeeper.CONNECT} or {VOTERS}"
+    "this node is a cluster of its own: for several brokers, add a service with this image and "
+    f"ZOOKEEPER_CLIENT_PORT={zookeeper.PORT}, and give each broker KAFKA_ZOOKEEPER_CONNECT=SERVICE:{zookeeper.PORT}"
 )
 _CONTROLLER_PORT: Final = 9093
 _JAVA: Final = re.compile(r"(?:KAFKA_(?:.*_)?OPTS|KAFKA_JMX_.*|KAFKA_(?:TOOLS_)?LOG4J_.*|JMX_PORT|JAVA_.*OPT.*)")
@@ -112,6 +113,9 @@ def container_settings(
     controller = next(iter(zookeeper.server_addresses(settings)), None)
     values = _from_address_variables(environment, settings, hostname if controller else None)
     if controller is not None:
+        for key in zookeeper.PROTECTING_KEYS:
+            if settings.get(key, "").lower() == "true":
+                raise zookeeper.open_port_error(from_environment.variables.get(key, key))
         # An ensemble has other voters, which the entry point learns before the node starts.
         values |= {"process.roles": "broker", VOTERS: f"{zookeeper.CONTROLLER_ID}@{controller}"}
     if settings.get("authorizer.class.name") in zookeeper.AUTHORIZERS:

@@ -37,7 +37,17 @@ CLUSTER_DEFAULTS: Final = (
 )
 #: The authorizers that keep ACLs in ZooKeeper. They have the rules of Kafka's StandardAuthorizer.
 AUTHORIZERS: Final = ("kafka.security.authorizer.AclAuthorizer", "kafka.security.auth.SimpleAclAuthorizer")
+#: With these keys, a broker's data in ZooKeeper can be changed only after a login, or over TLS.
+PROTECTING_KEYS: Final = ("zookeeper.set.acl", "zookeeper.ssl.client.enable")
 
+#: A variable with its value, or a Java option, that makes ZooKeeper ask for a login or for TLS.
+_PROTECTION: Final = re.compile(
+    r"^ZOO_(?:ENABLE_AUTH|TLS_CLIENT_ENABLE)(?==(?:yes|true|1)$)|^ZOOKEEPER_SECURE_CLIENT_PORT(?==.)"
+    r"|-Dzookeeper\.(?:sessionRequireClientSASLAuth|enforce\.auth\.enabled)=true",
+    re.IGNORECASE,
+)
+#: A variable with its value that Kubernetes sets for a service, whose name may begin with "zoo".
+_SERVICE_LINK: Final = re.compile(r"\w+_(?:SERVICE_(?:HOST|PORT)|PORT_[0-9]+_(?:TCP|UDP)|PORT=(?:tcp|udp)://)")
 _VARIABLE: Final = re.compile(r"ZOOKEEPER_(?:CLIENT_PORT|TICK_TIME|SERVER_ID|SERVERS)|ZOO_.*|ALLOW_ANONYMOUS_LOGIN")
 _NODE_KEYS: Final = (CONNECT, "listeners", "advertised.listeners", "process.roles", VOTERS, BOOTSTRAP_SERVERS)
 #: An entry of the list of servers: `server.ID=HOST:PORT:PORT;CLIENT_PORT`, or `HOST:PORT:PORT::ID`, or less.
@@ -56,7 +66,18 @@ class Server(NamedTuple):
 
 
 def has_zookeeper_variables(environment: Mapping[str, str]) -> bool:
-    return any(map(_VARIABLE.fullmatch, environment))
+    return any(map(_VARIABLE.fullmatch, _without_service_links(environment)))
+
+
+def _without_service_links(environment: Mapping[str, str]) -> dict[str, str]:
+    return {name: value for name, value in environment.items() if not _SERVICE_LINK.match(f"{name}={value}")}
+
+
+def open_port_error(setting: str) -> ConfigError:
+    return ConfigError(
+        f"{setting} protects ZooKeeper, but a controller in its place has no login and no TLS: remove {setting} and do "
+        f"not publish that port, or secure a controller's listener and name it in {VOTERS} instead of {CONNECT}"
+    )
 
 
 def is_node_config(settings: Mapping[str, str]) -> bool:
@@ -66,6 +87,10 @@ def is_node_config(settings: Mapping[str, str]) -> bool:
 
 def read_server(environment: Mapping[str, str], volumes: Collection[str], hostname: str) -> Server:
     """Return the controller that takes ZooKeeper's place. Raises ConfigError."""
+    environment = _without_service_links(environment)
+    for name, value in environment.items():
+        if protection := _PROTECTION.search(f"{name}={value.strip()}"):
+            raise open_port_error(protection[0])
     entries = _SERVER.finditer(_first(environment, "ZOOKEEPER_SERVERS", "ZOO_SERVERS"))
     members = {int(each["id"] or each["later_id"] or place): each for place, each in enumerate(entries, start=1)}
     own_id = _first(environment, "ZOOKEEPER_SERVER_ID", "ZOO_SERVER_ID", "ZOO_MY_ID") or "1"

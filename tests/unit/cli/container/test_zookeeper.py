@@ -8,6 +8,7 @@ from contextlib import suppress
 import pytest
 
 from cli.container import ensemble_port, settings, zookeeper
+from cli.container.__main__ import run_node
 from cli.container.settings import read_container, unused_settings
 from cluster.config.node import node_config
 from cluster.config.properties import BrokerProperties
@@ -119,6 +120,54 @@ def test_what_could_split_or_merge_clusters_is_refused(read, variables, cure):
         read(variables)
 
 
+@pytest.mark.parametrize(
+    ("variable", "on", "off", "others"),
+    [
+        ("ZOO_ENABLE_AUTH", "yes", "no", {"ZOO_SERVER_USERS": "kafka"}),
+        ("ZOO_TLS_CLIENT_ENABLE", "True", "false", {"ZOO_MY_ID": "1"}),
+        ("ZOOKEEPER_SECURE_CLIENT_PORT", "2182", "", {"ZOOKEEPER_TICK_TIME": "2000"}),
+        ("KAFKA_OPTS", "-Dzookeeper.sessionRequireClientSASLAuth=true", "-Xmx1g", {"ZOOKEEPER_CLIENT_PORT": "2181"}),
+        ("KAFKA_ZOOKEEPER_SET_ACL", "true", "false", CONNECT),
+        ("KAFKA_CFG_ZOOKEEPER_SSL_CLIENT_ENABLE", "true", "false", CONNECT),
+    ],
+)
+def test_a_protected_zookeeper_does_not_become_an_open_controller(read, variable, on, off, others):
+    with pytest.raises(ConfigError, match=f"no login and no TLS: remove ({variable}|{on}) "):
+        read(others | {variable: on})
+    assert config_of(read(others | {variable: off})).node_id == config_of(read(others)).node_id
+
+
+def test_a_secured_broker_warns_that_its_controller_is_open(read):
+    def warnings(variables):
+        container = read(variables | CONNECT)
+        return list(unused_settings(container, config_of(container)))
+
+    assert not warnings({})
+    for variables in (
+        BROKERS["authorizer"][0],
+        {"KAFKA_LISTENERS": "SASL_PLAINTEXT://:9092", "KAFKA_SASL_ENABLED_MECHANISMS": "SCRAM-SHA-256"},
+    ):
+        assert "anyone who reaches the controller at zk:32181" in warnings(variables)[-1]
+
+
+@pytest.mark.parametrize("service", ["ZOO", "ZOO_UI", "ZOOKEEPER_CLIENT"])
+def test_the_variables_of_a_kubernetes_service_make_no_controller(read, service):
+    url = "tcp://10.0.0.1:2181"
+    links = {"PORT": url, "PORT_2181_TCP": url, "PORT_2181_TCP_PORT": "2181", "SERVICE_HOST": "10.0.0.1"}
+    variables = {f"{service}_{name}": value for name, value in (links | {"SERVICE_PORT_CLIENT": "2181"}).items()}
+    assert config_of(read(variables)).is_broker
+    assert config_of(read(variables | {"ALLOW_ANONYMOUS_LOGIN": "yes"})).controller_bind.port == 2181
+
+
+def test_a_lone_broker_that_is_refused_also_learns_that_it_is_alone(read, monkeypatch, capsys):
+    variables = {"KAFKA_BROKER_ID": "2", "KAFKA_INTER_BROKER_LISTENER_NAME": "OTHER"}
+    monkeypatch.setattr(settings, "read_container", lambda _: read(variables))
+    assert run_node() == 1
+    warning, error = capsys.readouterr().err.splitlines()
+    assert "a cluster of its own: for several brokers, add a service" in warning
+    assert "OTHER is not one of the client listeners" in error
+
+
 def test_a_generated_id_differs_between_brokers_and_stays_with_the_data(read, tmp_path):
     def node_id(host):
         return config_of(read(CONNECT | {"KAFKA_ADVERTISED_HOST_NAME": host})).node_id
@@ -143,7 +192,7 @@ def test_defaults_go_to_the_controller_and_what_is_not_applied_is_named(read, tm
     variables = CONNECT | {"KAFKA_MIN_INSYNC_REPLICAS": "2", "KAFKA_SASL_ENABLED_MECHANISMS": "SCRAM-SHA-256"}
     container = read(variables | {"KAFKA_LISTENERS": "SASL_PLAINTEXT://:9092"})
     assert container.cluster_defaults == {"min.insync.replicas": "2"}
-    defaults, scripts = unused_settings(container, config_of(container), tmp_path)
+    defaults, scripts, _ = unused_settings(container, config_of(container), tmp_path)
     assert "KAFKA_MIN_INSYNC_REPLICAS: set the same in ZooKeeper's service" in defaults
     assert "initdb.d are not run" in scripts
 
@@ -216,5 +265,5 @@ def test_a_real_zookeeper_is_refused(response):
 
 
 def test_several_servers_that_are_no_ensemble_are_refused():
-    with pytest.raises(ConfigError, match="brokers could form separate clusters"):
+    with pytest.raises(ConfigError, match=r"separate clusters: name only 127\.0\.0\.1:1, in every broker"):
         wait_for_responses(status_responses()[b"srvr"], others=[Endpoint("127.0.0.1", 1)])
