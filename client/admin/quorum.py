@@ -8,6 +8,7 @@ from typing import Final, TypeVar
 from client.admin.calls import AdminCalls
 from client.errors import ClientError, failure
 from client.network.client import Cluster
+from client.network.dialer import may_lead_to_copy
 from client.network.retry import Deadline
 from cluster.config.addresses import parse_endpoint
 from cluster.config.values import ConfigError
@@ -106,8 +107,9 @@ class QuorumAdmin(AdminCalls):
         the quorum, or the error that prevented describing it. Raises KafkaError if no broker responds.
         """
         cluster = self._cluster
-        known = (broker.endpoint for broker in cluster.metadata.brokers.values())
-        candidates = {*endpoints, *known, *cluster.config.bootstrap_servers}
+        known = {*endpoints, *(broker.endpoint for broker in cluster.metadata.brokers.values())}
+        servers = cluster.config.bootstrap_servers
+        candidates = {*servers} if may_lead_to_copy(known, servers) else {*known, *servers}
         probes = [asyncio.create_task(self._probe(each, cluster.deadline(timeout_ms))) for each in candidates]
         found: _Probe | None = None
         errors: list[KafkaError] = []

@@ -9,8 +9,8 @@ Source: KIP-1242 (ApiVersions names the expected broker).
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection
-from contextlib import suppress
+from collections.abc import Awaitable, Callable, Collection, Iterator
+from contextlib import contextmanager, suppress
 from typing import Final, NamedTuple
 
 from client.errors import ClientError, disconnected
@@ -46,6 +46,15 @@ async def identify(connection: Connection, timeout_ms: int | None = None) -> Ide
     return Identity(metadata.cluster_id or None, [each.node_id for each in metadata.brokers])
 
 
+def may_lead_to_copy(advertised: Collection[Endpoint], bootstrap_servers: Collection[Endpoint]) -> bool:
+    """Whether a cluster's only broker advertises an address on this machine that is not a bootstrap address.
+
+    Copies of a compose file have the same cluster id and advertise the same address, so the id proves nothing there.
+    """
+    local_ports = {each.port for each in bootstrap_servers if is_loopback(each.host)}
+    return len(advertised) == 1 and all(is_loopback(each.host) and each.port not in local_ports for each in advertised)
+
+
 class Dialer:
     """`ask_bootstrap` sets `cluster_id` to that of a bootstrap server, if any responds."""
 
@@ -76,9 +85,11 @@ class Dialer:
         # If an address has worked, its failure means that the broker is down, which callers must learn at once.
         if node_id is None or reached == endpoint or not others:
             connection = await self._connect_to_cluster(endpoint)
+        elif (is_doubtful := may_lead_to_copy(advertised, others)) and reached is not None and reached in others:
+            connection = await self._connect_to_broker(reached, node_id)
         else:
             known = None if reached is None else await self._search(node_id, [reached])
-            connection = known or await self._connect_or_search(endpoint, node_id, others)
+            connection = known or await self._connect_or_search(endpoint, node_id, others, is_doubtful)
         self._reached = {each: at for each, at in self._reached.items() if each in advertised}
         self._reached[endpoint] = connection.endpoint
         return connection
@@ -88,7 +99,7 @@ class Dialer:
 
     async def _connect_to_cluster(self, endpoint: Endpoint) -> Connection:
         connection = await self._connect(endpoint)
-        try:
+        with _aborting_on_failure(connection):
             found = (await identify(connection, self._settings.connect_timeout_ms)).cluster_id
             if found and self.cluster_id not in (None, found):
                 await self._ask_bootstrap()
@@ -98,20 +109,16 @@ class Dialer:
                     f"this advertised address leads to cluster {found}, and not to cluster {self.cluster_id}",
                     "set the broker's advertised.listeners to a host and port at which this machine reaches it",
                 )
-        except BaseException as error:
-            connection.abort()
-            if isinstance(error, ClientError) and error.code is ErrorCode.REQUEST_TIMED_OUT:
-                # The caller's request has not been sent, so it can go to another broker.
-                raise disconnected(error.subject, error.message) from None
-            raise
         return connection
 
-    async def _connect_or_search(self, endpoint: Endpoint, node_id: int, others: list[Endpoint]) -> Connection:
+    async def _connect_or_search(
+        self, endpoint: Endpoint, node_id: int, others: list[Endpoint], is_doubtful: bool
+    ) -> Connection:
         direct = asyncio.create_task(self._connect_to_cluster(endpoint), name=f"connect to {endpoint}")
         found = None
         try:
             await asyncio.wait([direct], timeout=_PATIENCE_S)
-            if not direct.done() or direct.exception() or self._may_be_copy(endpoint, others):
+            if not direct.done() or direct.exception() or is_doubtful:
                 found = await self._search(node_id, others)
             if found is None:
                 found = await direct
@@ -124,11 +131,6 @@ class Dialer:
             return found
         finally:
             _discard([direct], found)
-
-    def _may_be_copy(self, endpoint: Endpoint, others: list[Endpoint]) -> bool:
-        """Copies of one compose file share a cluster id and advertise one local port, so the id proves nothing."""
-        is_bootstrap = any(is_loopback(each.host) and each.port == endpoint.port for each in others)
-        return len(self._metadata.brokers) == 1 and is_loopback(endpoint.host) and not is_bootstrap
 
     async def _search(self, node_id: int, endpoints: list[Endpoint]) -> Connection | None:
         """Return a connection to the broker through any of `endpoints`, or None."""
@@ -148,17 +150,26 @@ class Dialer:
 
     async def _connect_to_broker(self, endpoint: Endpoint, node_id: int) -> Connection:
         connection = await self._connect(endpoint)
-        try:
+        with _aborting_on_failure(connection):
             is_broker = await connection.is_broker(self.cluster_id, node_id) if self.cluster_id else None
             if is_broker is None:
                 # An older broker does not tell its id, so it can be recognized only if there is no other.
                 is_broker = await identify(connection) == (self.cluster_id, [node_id])
             if not is_broker:
                 raise disconnected(f"broker {endpoint}", f"this is not broker {node_id}")
-        except BaseException:
-            connection.abort()
-            raise
         return connection
+
+
+@contextmanager
+def _aborting_on_failure(connection: Connection) -> Iterator[None]:
+    try:
+        yield
+    except BaseException as error:
+        connection.abort()
+        if isinstance(error, ClientError) and error.code is ErrorCode.REQUEST_TIMED_OUT:
+            # The caller's request has not been sent, so it can go to another broker.
+            raise disconnected(error.subject, error.message) from None
+        raise
 
 
 def _discard(attempts: Collection["asyncio.Task[Connection]"], kept: Connection | None) -> None:

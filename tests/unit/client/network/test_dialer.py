@@ -162,3 +162,18 @@ async def test_a_client_follows_its_new_bootstrap_servers_to_another_cluster(has
         await cluster.wait_for_topic("orders", cluster.deadline(5000))
         assert (await cluster.connection(2)).is_open
         await cluster.close()
+
+
+@on_loop
+async def test_a_local_copy_does_not_stand_in_for_a_single_broker_that_is_down():
+    async with FakeCluster(1) as own, FakeCluster(1) as other:
+        cluster, address = cluster_of(own.bootstrap_servers), own.brokers[1].endpoint
+        own.brokers[1].endpoint = other.brokers[1].endpoint
+        await cluster.refresh(cluster.deadline())
+        await cluster.connection(1)
+        await own.brokers[1].stop()
+        with pytest.raises(ClientError, match=f"{address}: cannot connect"):
+            await cluster.connection(1, Channel.FETCH)
+        with pytest.raises(ClientError, match=f"{address}: cannot connect"):
+            await Admin(cluster=cluster).prefer_current_broker(timeout_ms=5000)
+        await cluster.close()
