@@ -76,6 +76,7 @@ async def serve_api(
         http=_Protocol,
         ws="none",
         log_level="error",
+        access_log=False,
         proxy_headers=False,
         server_header=False,
         limit_concurrency=CONNECTIONS_MAX,

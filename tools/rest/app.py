@@ -120,4 +120,5 @@ class App:
 
 async def _respond(exchange: Exchange, status: int, result: object) -> None:
     is_plain = exchange.is_v3 or exchange.headers.get("accept", "").startswith("application/json")
-    await exchange.respond(status, json_text.dump(result), "application/json" if is_plain else V2_MEDIA_TYPE)
+    media_type = "application/json" if is_plain else V2_MEDIA_TYPE
+    await exchange.respond_and_forget(status, json_text.dump(result), media_type)

@@ -23,6 +23,7 @@ RECORD_LIST_BYTES_MAX: Final = 8 * 2**20
 BODIES_BYTES_MAX: Final = 64 * 2**20
 #: How long a body may take to arrive, and how long a caller may leave a response unread.
 TRANSFER_TIMEOUT_S: Final = 30
+_SMALL_BODY_BYTES: Final = 2**14
 _PREFIX: Final = re.compile(r"(/[\w.~%-]+)*", re.ASCII)
 
 Receive = Callable[[], Awaitable[Mapping[str, Any]]]
@@ -126,6 +127,15 @@ class Exchange:
         is_sent = await self.write(body, needs_acknowledgement=needs_acknowledgement)
         await self.finish()
         return is_sent
+
+    async def respond_and_forget(self, status: int, body: bytes, media_type: str) -> None:
+        """Like `respond`, without the outcome. A small body ends the response, which saves a step of the server."""
+        if len(body) > _SMALL_BODY_BYTES or not self.is_connected:
+            await self.respond(status, body, media_type)
+            return
+        await self.begin(status, media_type, len(body))
+        await self._send({"type": "http.response.body", "body": body})
+        await self._queue.wait_until_sent(TRANSFER_TIMEOUT_S, needs_acknowledgement=False)
 
     async def begin(self, status: int, media_type: str, length: int | None = None) -> None:
         self.has_responded = True
