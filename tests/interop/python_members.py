@@ -124,7 +124,11 @@ def kafka_python_member(bootstrap: str, topic: str, group: str, instance: str | 
     )
     consumer.subscribe([topic], listener=Listener())
     while not printer.closing.is_set():
-        batches = consumer.poll(_POLL_MS, max_records=_RECORDS_MAX)
+        try:
+            batches = consumer.poll(_POLL_MS, max_records=_RECORDS_MAX)
+        except kafka.errors.UnknownBrokerIdError:
+            # kafka-python chooses a leader, and sends ListOffsets after newer metadata has removed that broker.
+            continue
         for records in batches.values():
             for record in records:
                 printer.record(record.partition, record.offset, record.value)

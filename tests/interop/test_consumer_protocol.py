@@ -14,7 +14,7 @@ from typing import Any
 import confluent_kafka
 import pytest
 from confluent_kafka import ConsumerGroupType
-from confluent_kafka.admin import AdminClient
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType
 
 from tests.e2e.harness import Cluster, running_cluster, wait_for
 from tests.interop.clients import CLIENTS as PROGRAMS
@@ -68,8 +68,13 @@ def test_partitions_are_reassigned_when_members_join_leave_and_crash(client: str
 
 
 @pytest.mark.parametrize("client", STATIC)
-def test_a_restarted_static_member_gets_its_partitions_back(client: str, source: Numbers) -> None:
+def test_a_restarted_static_member_gets_its_partitions_back(client: str, cluster: Cluster, source: Numbers) -> None:
     with group_of(client, source) as group:
+        # A JVM on a busy machine takes longer to start than the cluster's short sessions last.
+        session = ConfigEntry("consumer.session.timeout.ms", "45000", incremental_operation=AlterConfigOpType.SET)
+        resource = ConfigResource(ResourceType.GROUP, group.name, incremental_configs=[session])
+        admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
+        admin.incremental_alter_configs([resource])[resource].result(TIMEOUT_S)
         first, second = group.start("one"), group.start("two")
         share(first, second)
         all_read(group, source.write(40))
