@@ -19,6 +19,8 @@ SHORT_LIVED = {
     "_remaining",
     "_unmerged_requests",
     "_quick_passes_left",
+    # The disk is measured again every second.
+    "_free_bytes",
 }
 
 
