@@ -15,6 +15,7 @@ from broker.log.checkpoints import parse_meta_properties
 from broker.log.names import META_PROPERTIES
 from cli.container.zookeeper import is_named_zookeeper
 from cluster.config import zookeeper
+from cluster.config.addresses import ANY_ADDRESS
 from cluster.config.container import (
     ADDRESS_VARIABLES,
     CREATE_TOPICS,
@@ -45,7 +46,6 @@ _CONFIG_FILE_VARIABLE: Final = "BLUMFELD_CONFIG_FILE"
 _ENGINE_FILES: Final = ("/.dockerenv", "/run/.containerenv")
 _USERS_KEY: Final = "blumfeld.first.users"
 _INIT_SCRIPTS: Final = "/docker-entrypoint-initdb.d"
-_WILDCARD_HOSTS: Final = ("", "0.0.0.0", "::")
 
 
 @value_class(frozen=True, slots=True)
@@ -203,4 +203,4 @@ def plaintext_listener(config: NodeConfig) -> Endpoint | None:
 
 def local_address(bind: Endpoint) -> Endpoint:
     """Return the address at which a listener is reachable from inside the container."""
-    return Endpoint("127.0.0.1", bind.port) if bind.host in _WILDCARD_HOSTS else bind
+    return Endpoint("127.0.0.1", bind.port) if bind.host in ANY_ADDRESS else bind
