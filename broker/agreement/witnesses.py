@@ -58,8 +58,9 @@ class Witnesses:
 
     def can_refuse_alone(self, state: PartitionImage | None) -> bool:
         """Return whether a refusal by this broker's clock or settings may be final."""
-        others = {each.broker_id for each in self._peers.with_clock()}
-        return self._peers.has_heard_a_broker() or state is None or others.isdisjoint(state.replicas)
+        if state is None or self._peers.has_heard_a_broker():
+            return True
+        return not any(each.broker_id in state.replicas for each in self._peers.with_clock())
 
     # For the operator.
 
