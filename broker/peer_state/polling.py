@@ -59,7 +59,7 @@ class Polling:
         #: The brokers of the last periodic round. None until a round has ended.
         self._asked: object = None
         self._skewed: set[int] = set()
-        #: Who waits for the next quick round. A round that has begun proves nothing to a later caller.
+        #: The Metadata requests that wait for the next quick round. A running round may predate a failure.
         self._callers: list[Wakeup] = []
         self._periodic_due, self._quick_due = Wakeup(), Wakeup()
         self._clock.on_outvoted = self._periodic_due.set

@@ -22,7 +22,7 @@ _decode: Final = json.JSONDecoder(parse_int=len, parse_float=len, parse_constant
 
 
 class LineDoubts:
-    """Of input without a `file_name`, only the first line is examined."""
+    """Examines every line of a file. Without a `file_name`, it checks only whether the input is an export."""
 
     def __init__(self, file_name: str | None, *, has_keys: bool = False) -> None:
         self._is_file, self._is_json = file_name is not None, is_json_lines(file_name or "") and not has_keys
