@@ -1,6 +1,7 @@
 """A pool of gRPC channels, one for each receiver at each endpoint that the process connects to.
 
 Nodes may restart on different ports, so the pool is bounded: the least recently used idle channel is closed first.
+An unused channel is closed too, because its pings wake grpcio's threads about 30 times a second.
 """
 
 import asyncio
@@ -19,6 +20,8 @@ CHANNELS_MAX: Final = 32
 #: A failed channel is replaced once it is this old. gRPC would retry by itself, but its backoff for an unresolvable
 #: host name grows to two minutes.
 FAILED_AGE_S: Final = 1.0
+#: A channel is closed after this long without a call or a stream. Periodic calls come more often.
+IDLE_S: Final = 5.0
 
 _Key = tuple[Endpoint, str]
 
@@ -35,7 +38,11 @@ class Channels:
         self._pooled: dict[grpc.aio.Channel, tuple[_Key, float]] = {}
         #: The number of active calls and streams of each channel that has any, also if it has left the pool.
         self._uses: Counter[grpc.aio.Channel] = Counter()
+        #: The timer of each pooled channel that is not in use.
+        self._idle_timers: dict[grpc.aio.Channel, asyncio.TimerHandle] = {}
         self._closing: set[asyncio.Task[None]] = set()
+        #: Held so that grpcio stays initialized. It shuts down when the last channel of the process is freed.
+        self._last_closed: grpc.aio.Channel | None = None
 
     def __len__(self) -> int:
         return len(self._channels)
@@ -54,6 +61,7 @@ class Channels:
             if not receiver:
                 loop.call_later(UNNAMED_S, self.retire, channel)
         self._channels.move_to_end(key)
+        self._cancel_idle_timer(channel)
         self._uses[channel] += 1
         return channel
 
@@ -61,11 +69,14 @@ class Channels:
         self._uses[channel] -= 1
         if not self._uses[channel]:
             del self._uses[channel]
-            if channel not in self._pooled:
+            if channel in self._pooled:
+                self._idle_timers[channel] = asyncio.get_running_loop().call_later(IDLE_S, self.retire, channel)
+            else:
                 self._close_soon(channel)
 
     def retire(self, channel: grpc.aio.Channel) -> None:
         """Let the next caller resolve the name again, and close `channel` once it is idle."""
+        self._cancel_idle_timer(channel)
         if channel in self._pooled:
             del self._channels[self._pooled.pop(channel)[0]]
             if channel not in self._uses:
@@ -77,8 +88,14 @@ class Channels:
         self._channels.clear()
         self._pooled.clear()
         for channel in channels:
+            self._cancel_idle_timer(channel)
             await channel.close()
         await asyncio.gather(*self._closing)
+        self._last_closed = None
+
+    def _cancel_idle_timer(self, channel: grpc.aio.Channel) -> None:
+        if (timer := self._idle_timers.pop(channel, None)) is not None:
+            timer.cancel()
 
     def _has_failed(self, channel: grpc.aio.Channel) -> bool:
         return (
@@ -94,6 +111,7 @@ class Channels:
             self.retire(channel)
 
     def _close_soon(self, channel: grpc.aio.Channel) -> None:
+        self._last_closed = channel
         task = asyncio.ensure_future(channel.close())
         self._closing.add(task)
         task.add_done_callback(self._closing.discard)

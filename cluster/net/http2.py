@@ -20,6 +20,7 @@ from cluster.net.failures import report_if_assertion
 from cluster.net.header_codec import HeaderCodec, HeaderList, Headers
 from cluster.net.payload_writer import PayloadWriter
 from cluster.net.receive_buffer import ReceiveBuffer
+from cluster.net.shared_timer import SharedTimer
 from cluster.seams import Buffer, FileRange, Payload, StreamBroken
 
 #: The first bytes that a client sends.
@@ -322,13 +323,15 @@ class Http2Stream:
 
 
 class Http2Connection(asyncio.BufferedProtocol):
-    """An HTTP/2 connection. It is the server side if `streams` is given, and otherwise the client side."""
+    """An HTTP/2 connection. It is the server side if `streams` is given, and otherwise the client side.
 
-    def __init__(self, streams: Streams | None = None) -> None:
+    `keepalives` has the interval `KEEPALIVE_S`, and may serve all connections of the process.
+    """
+
+    def __init__(self, streams: Streams | None = None, keepalives: SharedTimer | None = None) -> None:
         self._server = streams
         self._streams: dict[int, Http2Stream] = {}
         self._transport: asyncio.Transport | None = None
-        self._loop = asyncio.get_running_loop()
         self._received = ReceiveBuffer()
         self._expects_preface = streams is not None
         #: The highest stream id so far. New streams must have higher ids.
@@ -354,7 +357,7 @@ class Http2Connection(asyncio.BufferedProtocol):
         self._end_reason = "the other side is going away"
         #: How many more bytes the peer may send; None for no limit.
         self.receive_budget: int | None = None
-        self._timer: asyncio.TimerHandle | None = None
+        self._keepalives = keepalives or SharedTimer(KEEPALIVE_S)
         self._is_lost = False
         #: Called once, when the connection is closed.
         self.on_lost: Callable[[], None] | None = None
@@ -374,7 +377,7 @@ class Http2Connection(asyncio.BufferedProtocol):
             self._write(PREFACE)
         self._send_frame(_SETTINGS, 0, 0, b"".join(_SETTING.pack(*setting) for setting in settings.items()))
         self.send_window(0, _WINDOW_MAX - _DEFAULT_WINDOW)
-        self._timer = self._loop.call_later(KEEPALIVE_S, self._keep_alive)
+        self._keepalives.add(self, self._keep_alive)
 
     def get_buffer(self, sizehint: int) -> memoryview:
         return self._received.free_space()
@@ -533,8 +536,7 @@ class Http2Connection(asyncio.BufferedProtocol):
         if self._payload_writer is not None:
             self._payload_writer.close()
         self._backlog.clear()
-        if self._timer is not None:
-            self._timer.cancel()
+        self._keepalives.discard(self)
         self._end_streams(reason)
         if self.on_lost is not None:
             self.on_lost()
@@ -559,7 +561,6 @@ class Http2Connection(asyncio.BufferedProtocol):
         if self._silent_intervals or not self._has_sent:
             self._send_frame(_PING, 0, 0, bytes(8))
         self._has_sent = False
-        self._timer = self._loop.call_later(KEEPALIVE_S, self._keep_alive)
 
     # Frames.
 

@@ -19,7 +19,7 @@ from cluster.net.dialer import Dialer
 from cluster.net.failures import report_failure
 from cluster.net.grpc_net import PEER_KEY, GrpcNet
 from cluster.net.header_codec import HeaderList, Headers
-from cluster.net.http2 import MAX_MESSAGE_BYTES, Http2Connection, Http2Stream
+from cluster.net.http2 import KEEPALIVE_S, MAX_MESSAGE_BYTES, Http2Connection, Http2Stream
 from cluster.net.node_security import (
     KEY_HEADER,
     LOGIN_METHOD,
@@ -31,6 +31,7 @@ from cluster.net.node_security import (
 )
 from cluster.net.port import Port
 from cluster.net.receivers import CLUSTER_KEY, RECEIVER_KEY, mismatch
+from cluster.net.shared_timer import SharedTimer
 from cluster.net.unavailable import unavailable
 from cluster.seams import ANY_RECEIVER, CallHandler, Stream, StreamBroken, StreamHandler, Unavailable
 
@@ -112,6 +113,7 @@ class LoopNet:
         self._warnings = RateLimitedLog(log, SystemClock())
         #: All incoming and outgoing connections.
         self._connections: set[Http2Connection] = set()
+        self._keepalives = SharedTimer(KEEPALIVE_S)
         #: Unauthenticated incoming connections with their timeouts, oldest first.
         self._unauthenticated: dict[Http2Connection, asyncio.TimerHandle] = {}
         #: The tasks that are setting up incoming connections, oldest first.
@@ -216,7 +218,7 @@ class LoopNet:
         await self._grpc.stop()
 
     def _connection(self, streams: "_Incoming | None" = None) -> Http2Connection:
-        connection = Http2Connection(streams)
+        connection = Http2Connection(streams, self._keepalives)
         self._connections.add(connection)
         connection.on_lost = lambda: self._on_lost(connection)
         return connection

@@ -1,14 +1,16 @@
 """Tests that idle connections to former node addresses do not accumulate."""
 
 import asyncio
+from unittest.mock import AsyncMock, Mock
 
 import grpc.aio
 
 from cluster.ids import Endpoint
-from cluster.net.channels import Channels
+from cluster.net.channels import IDLE_S, Channels
 from cluster.net.grpc_net import GrpcNet
 from cluster.net.loop_net import LoopNet
 from cluster.seams import Stream, StreamBroken
+from tests.fakes.virtual_loop import run
 
 
 def at(port: int) -> Endpoint:
@@ -37,6 +39,22 @@ def test_only_idle_connections_over_the_limit_are_closed_oldest_first() -> None:
         await channels.close()
 
     asyncio.run(scenario())
+
+
+def test_a_connection_is_closed_only_after_a_time_without_use():
+    async def scenario():
+        channels = Channels(lambda _: Mock(close=AsyncMock()))
+        held, periodic, unused = (channels.acquire(at(port), "controller-1") for port in (1, 2, 3))
+        channels.release(channels.acquire(at(1), "controller-1"))
+        channels.release(unused)
+        for _ in range(4):
+            channels.release(periodic)
+            await asyncio.sleep(0.9 * IDLE_S)
+            assert channels.acquire(at(2), "controller-1") is periodic
+        assert [each.close.await_count for each in (held, periodic, unused)] == [0, 0, 1]
+        assert channels.acquire(at(3), "controller-1") is not unused
+
+    run(scenario)
 
 
 def test_a_connection_is_in_use_while_it_has_streams_or_calls() -> None:
