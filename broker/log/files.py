@@ -45,6 +45,8 @@ class FileCache:
         self.left_behind: list[LeftBehind] = []
         #: The bytes appended to all logs, for the policy of writing them back.
         self.appended_bytes = 0
+        #: Called at each append, while that policy waits for one.
+        self.on_append: Callable[[], None] | None = None
         self.deleted_segments = DeletedSegments()
         self.set_aside = SetAside(disk, lambda: self.deleted_segments.size_bytes)
         #: Called with a sentence about each deletion of records, and one about their copy if they needed one.

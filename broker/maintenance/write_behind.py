@@ -50,6 +50,7 @@ class WriteBehind:
         self._unwritten_log_count = 0
         self._is_steady = False
         self._due = Wakeup()
+        self._backlog_changed = Wakeup()
 
     @property
     def _backlog_bytes(self) -> int:
@@ -71,9 +72,10 @@ class WriteBehind:
                     pass
             except OSError as error:
                 self._on_storage_error(error)
+            self._backlog_changed.set()
 
     async def measure(self) -> None:
-        """Report the backlog regularly. This is a task of its own, because `run` may wait long for the disk."""
+        """Report the backlog regularly, while it matters. This is a task of its own, as `run` may wait long."""
         appended_bytes = self._logs.files.appended_bytes
         appended_ms = busy_since_ms = self._clock.now_ms()
         while True:
@@ -87,6 +89,16 @@ class WriteBehind:
             self._is_steady = now_ms - busy_since_ms >= STEADY_MS
             if self._is_due:
                 self._due.set()
+            elif now_ms - appended_ms >= _BREAK_MS and not self._backpressure.ms_per_byte:
+                await self._wait_for_change()
+                busy_since_ms = self._clock.now_ms()
+
+    async def _wait_for_change(self) -> None:
+        self._logs.files.on_append = self._backlog_changed.set
+        try:
+            await self._backlog_changed.wait()
+        finally:
+            self._logs.files.on_append = None
 
     def _unwritten(self) -> list[PartitionLog]:
         """Return the logs with a backlog, the largest first."""

@@ -291,6 +291,8 @@ class Segment:
             self.drop_unindexed()
             raise
         self._files.appended_bytes += len(buffer)
+        if self._files.on_append is not None:
+            self._files.on_append()
         return position
 
     def drop_unindexed(self) -> None:

@@ -1,12 +1,13 @@
 """When, and in which order, a backlog is written to the device."""
 
 import asyncio
+from unittest.mock import Mock
 
 import pytest
 
 from broker.log.config import LogConfig
 from broker.log.log_dir import open_log_dir
-from broker.maintenance.write_behind import STEADY_BYTES, STEADY_MS, WriteBehind
+from broker.maintenance.write_behind import INTERVAL_MS, STEADY_BYTES, STEADY_MS, WriteBehind
 from broker.quotas.backpressure import Backpressure
 from broker.replication.flusher import WRITE_BACK_BYTES, Flusher
 from cluster.ids import TopicPartition
@@ -32,11 +33,11 @@ def append(log, mib):
         log.append_as_follower(stamped(plain(bytes(MIB)), log.log_end_offset, 0))
 
 
-def start(logs, due_above_bytes):
+def start(logs, due_above_bytes, backpressure=None):
     writer = WriteBehind(
         logs=logs,
         flusher=Flusher(logs.disk),
-        backpressure=Backpressure(memory_bytes=24 * 4 * due_above_bytes),
+        backpressure=backpressure or Backpressure(memory_bytes=24 * 4 * due_above_bytes),
         clock=LoopClock(),
         on_storage_error=pytest.fail,
     )
@@ -60,6 +61,27 @@ def test_only_a_steady_load_is_written_far_below_the_limit(pause_s, is_written):
             await asyncio.sleep(pause_s)
         tasks.cancel()
         assert (log.unsynced.unwritten_bytes <= STEADY_BYTES) == is_written
+
+    run(scene)
+
+
+def test_an_idle_broker_does_not_measure_and_the_next_append_is_reported_within_an_interval():
+    async def scene():
+        logs, (log,) = new_logs(1)
+        backpressure = Backpressure(memory_bytes=24 * 4 * MIB)
+        backpressure.on_backlog = Mock(wraps=backpressure.on_backlog)
+        tasks = start(logs, MIB, backpressure)
+        for _ in range(2):
+            await asyncio.sleep(60)
+            assert backpressure.ms_per_byte == 0
+            assert backpressure.backlog_bytes == log.unsynced.unwritten_bytes
+            backpressure.on_backlog.reset_mock()
+            await asyncio.sleep(60)
+            backpressure.on_backlog.assert_not_called()
+            append(log, 5)
+            await asyncio.sleep(1.01 * INTERVAL_MS / 1000)
+            assert backpressure.ms_per_byte > 0
+        tasks.cancel()
 
     run(scene)
 
