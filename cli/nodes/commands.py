@@ -72,14 +72,15 @@ def serve(
 
     file = _config_file(file, config_option)
     with reporting_errors("this node cannot start"):
-        wrap_net = None
+        wrap_net = log_file = None
         if partitionable and file is not None:
             from testkit.local import network_faults
             from testkit.local.cluster import load
 
             nodes = {node.directory.name: node for node in load(file.parent.parent).nodes}
-            wrap_net = network_faults.partitionable(nodes[file.parent.name])
-        sys.exit(serve_node(file, assignments, {} if no_environment else os.environ, wrap_net))
+            node = nodes[file.parent.name]
+            wrap_net, log_file = network_faults.partitionable(node), node.log_file
+        sys.exit(serve_node(file, assignments, {} if no_environment else os.environ, wrap_net, log_file))
 
 
 @click.command()

@@ -42,12 +42,15 @@ def serve_node(
     assignments: Sequence[str],
     environment: Mapping[str, str],
     wrap_net: Callable[[Net], Net] | None = None,
+    log_file: Path | None = None,
 ) -> int:
     """Run the node until it is stopped and return its exit code. Raises ConfigError, NodeRunning and OSError."""
-    return serve_settings(read_settings(file, assignments, environment), wrap_net)
+    return serve_settings(read_settings(file, assignments, environment), wrap_net, log_file)
 
 
-def serve_settings(settings: Settings, wrap_net: Callable[[Net], Net] | None = None) -> int:
+def serve_settings(
+    settings: Settings, wrap_net: Callable[[Net], Net] | None = None, log_file: Path | None = None
+) -> int:
     """Like `serve_node`, but with settings that have already been read."""
     config = node_config(BrokerProperties.of(settings.values))
     set_up_logging(f"node-{config.node_id}", config)
@@ -57,7 +60,7 @@ def serve_settings(settings: Settings, wrap_net: Callable[[Net], Net] | None = N
         log.warning("%s", warning)
     load_roles()
     prepare_to_fork()
-    return run_node(config, settings.values, wrap_net)
+    return run_node(config, settings.values, wrap_net, log_file)
 
 
 def load_roles() -> None:
@@ -73,11 +76,17 @@ def load_roles() -> None:
     importlib.import_module("encodings.idna")
 
 
-def run_node(config: NodeConfig, values: Mapping[str, str], wrap_net: Callable[[Net], Net] | None = None) -> int:
+def run_node(
+    config: NodeConfig,
+    values: Mapping[str, str],
+    wrap_net: Callable[[Net], Net] | None = None,
+    log_file: Path | None = None,
+) -> int:
     """Run as the node's supervisor process. Call `load_roles` first. Raises ConfigError, NodeRunning and OSError.
 
     `wrap_net` wraps the network between nodes, so that a local cluster can be partitioned. `values` are the settings
     behind `config`, with which the roles can start as new programs, and from which further brokers get theirs.
+    `log_file` is the file that receives the output of a local cluster's node, and is kept bounded.
     """
     from node.monitoring.channel import Channel
     from node.runtime.broker_directories import find_brokers, with_directories
@@ -118,6 +127,7 @@ def run_node(config: NodeConfig, values: Mapping[str, str], wrap_net: Callable[[
             [Role(name.partition("-")[0], own, main_of(name), channels.get(name)) for name, (own, _) in roles.items()],
             {name: main_of(name) for name, port in ports.items() if port is not None},
             locks,
+            log_file,
         ).run()
 
 

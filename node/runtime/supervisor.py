@@ -16,6 +16,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
+from pathlib import Path
 from time import monotonic, sleep
 
 from cluster.config.node import NodeConfig
@@ -24,6 +25,7 @@ from cluster.storage import FREE_BYTES_MIN, RESERVE_FILE
 from node.monitoring.channel import Channel
 from node.runtime.broker_directories import why_unusable
 from node.runtime.directory_locks import DirectoryLocks
+from node.runtime.log_files import rotate_if_full
 from node.runtime.processes import (
     EXIT_DISK_FULL,
     EXIT_DISK_UNUSABLE,
@@ -68,16 +70,22 @@ class Role:
 
 
 class Supervisor:
-    """Supervises one node. `optional` has the optional children by name."""
+    """Supervises one node. `optional` has the optional children by name. `log_file` is kept bounded."""
 
     def __init__(
-        self, node_id: int, roles: Sequence[Role], optional: Mapping[str, Main], locks: DirectoryLocks
+        self,
+        node_id: int,
+        roles: Sequence[Role],
+        optional: Mapping[str, Main],
+        locks: DirectoryLocks,
+        log_file: Path | None = None,
     ) -> None:
         self._node_id = node_id
         self._roles = roles
         self._brokers = [role for role in roles if role.kind == "broker"]
         self._optional_mains = optional
         self._locks = locks
+        self._log_file = log_file
         #: The running children by pid: roles, and the names of optional ones.
         self._children: dict[int, Role | str] = {}
         self._next_start = dict.fromkeys(optional, 0.0)
@@ -110,6 +118,8 @@ class Supervisor:
             # stopped appending.
             if received is None:
                 self._start_those_with_space()
+            if self._log_file is not None:
+                rotate_if_full(self._log_file)
 
     def _start_those_with_space(self) -> None:
         for role in list(self._waiting_for_space):

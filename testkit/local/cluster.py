@@ -9,7 +9,7 @@
     DIR/store/          the object store, with --tiered
     DIR/node-N/         server.properties, node.log, data/, and with TLS node.pem (key and certificate)
 
---secure adds client config files; see `secure_clients`.
+A full log moves to NAME.previous.log. --secure adds client config files; see `secure_clients`.
 """
 
 import json

@@ -13,15 +13,17 @@ import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import partial
+from pathlib import Path
 from typing import Final
 
 from cluster.net.listening import listening_socket
 from node.runtime import node_lock
+from node.runtime.log_files import rotate_if_full
 from node.runtime.processes import describe_exit, fork
 from testkit.local.cluster import CLUSTER_FILE, HOST, LocalCluster
 from testkit.local.secure_clients import has_secure_clients
 
-#: The waiting process checks at this interval whether the cluster's directory still exists.
+#: The waiting process checks at this interval whether the cluster's directory still exists, or the log is full.
 _CHECK_INTERVAL_S: Final = 5.0
 _EXIT_TIMEOUT_S: Final = 5.0
 #: A server that exits with an error this soon has failed to start. After several such starts, connections are refused.
@@ -93,7 +95,8 @@ def _serve_on_demand(
 ) -> int:
     directory = cluster.directory / command
     lock = node_lock.take(directory)
-    output = os.open(directory / f"{command}.log", os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
+    log_file = directory / f"{command}.log"
+    output = os.open(log_file, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_APPEND, 0o600)
     for source, target in ((os.open(os.devnull, os.O_RDONLY), 0), (output, 1), (output, 2)):
         os.dup2(source, target)
     # The server shares the lock, so that `stop` waits for both processes.
@@ -109,10 +112,20 @@ def _serve_on_demand(
         started_s = time.monotonic()
         execute = partial(os.execve, sys.executable, line, {**os.environ, **variables})
         pid = fork(command, execute, parent_death_signal=signal.SIGTERM)
-        code = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+        code = _wait_for_server(pid, log_file)
         failed_starts = failed_starts + 1 if code > 0 and time.monotonic() < started_s + _START_S else 0
         if failed_starts == _FAILED_STARTS_MAX:
             os.write(2, f"the {command} failed {failed_starts} times in a row; blumfeld up starts it again\n".encode())
             return 1
         os.write(2, f"the {command} ended ({describe_exit(code)}); the next connection starts it again\n".encode())
     return 0
+
+
+def _wait_for_server(pid: int, log_file: Path) -> int:
+    """Return the server's exit code. A signal checks the log meanwhile, as a process that forks must have no thread."""
+    signal.signal(signal.SIGALRM, lambda *_: rotate_if_full(log_file))
+    signal.setitimer(signal.ITIMER_REAL, _CHECK_INTERVAL_S, _CHECK_INTERVAL_S)
+    try:
+        return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+    finally:
+        signal.setitimer(signal.ITIMER_REAL, 0)

@@ -303,7 +303,7 @@ def _node_main(node: LocalNode) -> int:
     try:
         config = node.config()
         set_up_logging(f"node-{node.node_id}", config)
-        return run_node(config, node.settings(), partitionable(node))
+        return run_node(config, node.settings(), partitionable(node), node.log_file)
     except Exception as error:
         print(f"node {node.node_id} cannot start: {error}", file=sys.stderr)
         return 1

@@ -34,7 +34,8 @@ class BrokerWarnings:
         kinds: dict[str, str] = {}
         for log, position in self._positions.items():
             with suppress(OSError), log.open("rb") as file:
-                file.seek(position)
+                # A log that has shrunk was rotated.
+                file.seek(position if position <= log.stat().st_size else 0)
                 for line in file:
                     if found := _ABOUT_A_CLIENT.match(as_text_line(line.decode(errors="replace"))):
                         kinds.setdefault(_VARYING.sub("", found[1]), found[1])

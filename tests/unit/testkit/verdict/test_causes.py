@@ -135,3 +135,5 @@ def test_each_kind_of_warning_about_a_client_is_reported_once(tmp_path):
     (log := tmp_path / "node.log").write_text("".join(f"2026-01-01T00:00:00.000 {each}\n" for each in lines))
     warnings = BrokerWarnings([log, tmp_path / "absent"])
     assert [warnings.take(), warnings.take()] == [[closed.format(4000)], []]
+    log.write_text(f"2026-01-01T00:00:00.000 {lines[1]}\n")
+    assert warnings.take() == [closed.format(4001)], "a rotated log is read from its start"
