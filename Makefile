@@ -36,7 +36,7 @@ UNTIMED  := $(addprefix tests/unit/,broker/coordinator broker/log broker/mainten
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help demo check test test-long console package compiled test-compiled fuzz sanitize sim new-seeds new-outages mutants e2e chaos chaos-smoke interop same-faults compose chart manifest helm bench bench-counts bench-smoke bench-tiered profile proto docs site coverage lock format clean
+.PHONY: help demo check test test-long console package compiled test-compiled fuzz sanitize sim new-seeds new-outages mutants soak e2e chaos chaos-smoke interop same-faults compose chart manifest helm bench bench-counts bench-smoke bench-tiered profile proto docs site coverage lock format clean
 
 help:            ## list the targets
 	@grep -hE '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 16
@@ -114,7 +114,7 @@ check: $(VENV)/development     ## lint, type checks, structure checks and the qu
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
-	$(BIN)/pytest -n auto --dist worksteal -m 'not ($(LONG))' tests/test_tidy.py tests/unit
+	$(BIN)/pytest -n auto --dist worksteal -m 'not ($(LONG))' tests/test_tidy.py tests/soak tests/unit
 
 test: check                    ## check, and end-to-end tests of the main promises; needs only Python
 	$(E2E) -m promise
@@ -181,6 +181,9 @@ new-outages: $(VENV)/development ## simulate the 200 outages of today; COUNT=n J
 
 mutants: $(VENV)/development   ## break one rule at a time and show which check detects it
 	@PYTHONHASHSEED=0 $(BIN)/python -m tests.sim.mutants
+
+soak: $(VENV)/development      ## ever new clients, groups, topics and users for MINUTES=n; fails if a node or a server still grows (Linux)
+	$(BIN)/python -m tests.soak --minutes $(or $(MINUTES),60)
 
 chaos: $(VENV)/development     ## real nodes, networks, disks and clocks under faults (Linux, root); SEED=n for one schedule
 	$(if $(SEED),$(BIN)/python -m tests.chaos --seed $(SEED),$(BIN)/pytest -rs tests/chaos)

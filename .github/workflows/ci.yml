@@ -69,7 +69,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: ["new-seeds JOBS=4", "new-outages JOBS=4", "mutants", "sanitize FUZZ=1", "fuzz FOR=20", "same-faults"]
+        target: ["new-seeds JOBS=4", "new-outages JOBS=4", "mutants", "sanitize FUZZ=1", "fuzz FOR=20", "same-faults", "soak MINUTES=120"]
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5

@@ -1,0 +1,49 @@
+"""Measures the processes, the files and the metrics of a local cluster."""
+
+import os
+from collections import Counter
+
+import psutil
+
+from node.runtime import node_lock
+from tests.soak.rounds import http
+from tests.soak.verdict import DESCRIPTORS, FILES, MEMORY, PROCESSOR, SERIES, THREADS
+
+_SERVERS = ("console", "registry", "rest-proxy", "fault-proxy")
+
+
+class Figures:
+    """Create this once every server has had a request. A process that ends later makes `take` raise."""
+
+    def __init__(self, local):
+        self._local = local
+        self._processes = {}
+        for node in local.nodes:
+            self._processes[node.directory.name] = supervisor = psutil.Process(node.pid)
+            self._processes |= {child.name(): child for child in supervisor.children()}
+        for name in _SERVERS:
+            (self._processes[name],) = psutil.Process(node_lock.owner(local.directory / name)).children()
+        self._processor_ms = Counter()
+        self.take()
+
+    def take(self):
+        """Return a sample for the verdict. Its processor times are those since the last one."""
+        sample = {}
+        for node in self._local.nodes:
+            sample[node.directory.name, FILES] = _count_files(node.directory)
+            for page in ("metrics", "metrics/cluster"):
+                lines = http("GET", f"http://{node.config().metrics_bind}/{page}").splitlines()
+                sample[f"{node.directory.name}/{page}", SERIES] = sum(not line.startswith(b"#") for line in lines)
+        sample["store", FILES] = _count_files(self._local.directory / "store")
+        for name, process in self._processes.items():
+            assert process.is_running(), f"{name} has ended"
+            processor_ms = 1000 * sum(process.cpu_times()[:2])
+            sample[name, PROCESSOR], self._processor_ms[name] = processor_ms - self._processor_ms[name], processor_ms
+            sample[name, MEMORY] = process.memory_info().rss / 1e6
+            sample[name, DESCRIPTORS] = process.num_fds()
+            sample[name, THREADS] = process.num_threads()
+        return sample
+
+
+def _count_files(directory):
+    return sum(len(files) + len(directories) for _, directories, files in os.walk(directory))

@@ -1,0 +1,41 @@
+"""The soak's verdict fails on steady growth, and on nothing else."""
+
+import pytest
+
+from tests.soak.verdict import DESCRIPTORS, MEMORY, ROUNDS_MIN, TOLERANCES, trends
+
+
+def growing(quantity, value_in, rounds=600):
+    samples = [{("leaky", quantity): value_in(index), ("level", quantity): 100} for index in range(rounds)]
+    return [each.subject for each in trends(samples) if each.is_growing]
+
+
+@pytest.mark.parametrize("quantity", TOLERANCES)
+def test_steady_growth_is_found(quantity):
+    assert growing(quantity, lambda index: 100 + index / 4) == ["leaky"]
+
+
+def test_growth_is_found_below_periodic_cleanups():
+    assert growing(DESCRIPTORS, lambda index: 100 + index / 4 + 10 * (index % 20)) == ["leaky"]
+
+
+@pytest.mark.parametrize(
+    "value_in",
+    [
+        pytest.param(lambda index: 100 + min(index, 300), id="warm-up"),
+        pytest.param(lambda index: 100 + 10 * (index % 20), id="periodic cleanups"),
+        pytest.param(lambda index: 200 if index > 480 else 100, id="one step"),
+        pytest.param(lambda index: index**2 if index % 50 == 0 else 100, id="outliers"),
+        pytest.param(lambda index: 100 + index / 100, id="within the tolerance"),
+        pytest.param(lambda index: 1000 - index, id="shrinking"),
+    ],
+)
+def test_other_changes_are_no_growth(value_in):
+    assert growing(MEMORY, value_in) == []
+
+
+def test_too_few_rounds_or_a_missing_figure_do_not_pass():
+    with pytest.raises(ValueError, match="too few"):
+        growing(MEMORY, lambda _: 1, ROUNDS_MIN - 1)
+    with pytest.raises(ValueError, match=r"lack.*broker-1"):
+        trends([{("broker-1", MEMORY): 1}] * ROUNDS_MIN + [{}])
