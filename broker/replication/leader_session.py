@@ -183,8 +183,8 @@ class LeaderSession:
         #: The latest echo number, and whether it still has to be sent.
         self._echo = 0
         self._echo_due = False
-        #: The subscriptions that wait for an echo, by ascending number.
-        self._awaiting_echo: deque[tuple[int, Subscription]] = deque()
+        #: The subscriptions that wait for an echo, each with the first and the last number that it waits for.
+        self._awaiting_echo: dict[Subscription, tuple[int, int]] = {}
         self._queue: deque[Subscription] = deque()
         #: The queued subscriptions that have new records and little in flight, and may pass a full window.
         self._quiet: dict[Subscription, None] = {}
@@ -221,12 +221,20 @@ class LeaderSession:
         for request in frame.subscribe:
             self._subscribe(request, now_ms)
         self._on_acknowledgements(list(zip(frame.ack_handles, frame.ack_offsets, strict=True)), now_ms)
-        while self._awaiting_echo and self._awaiting_echo[0][0] <= frame.echo:
-            number, subscription = self._awaiting_echo.popleft()
-            if subscription.handle in self._subscriptions:
-                subscription.role.on_echo(self.broker_id, number)
-                if (progress := subscription.role.followers.get(self.broker_id)) is not None:
-                    progress.reached_ms = now_ms
+        if frame.echo:
+            self._on_echo(frame.echo, now_ms)
+
+    def _on_echo(self, number: int, now_ms: int) -> None:
+        for subscription in [each for each, (first, _) in self._awaiting_echo.items() if first <= number]:
+            # A confirmation that completes may request another echo, or end a subscription.
+            if (awaited := self._awaiting_echo.get(subscription)) is None:
+                continue
+            last = awaited[1]
+            if last <= number:
+                del self._awaiting_echo[subscription]
+            subscription.role.on_echo(self.broker_id, min(number, last))
+            if (progress := subscription.role.followers.get(self.broker_id)) is not None:
+                progress.reached_ms = now_ms
 
     def close(self, now_ms: int) -> None:
         """End all subscriptions, because the stream has ended."""
@@ -241,7 +249,8 @@ class LeaderSession:
             self._echo += 1
             self._echo_due = True
             self._wake()
-        self._awaiting_echo.append((self._echo, subscription))
+        first, _ = self._awaiting_echo.get(subscription, (self._echo, 0))
+        self._awaiting_echo[subscription] = first, self._echo
         return self._echo
 
     def _schedule_resume(self, now_ms: int, pause_ms: float) -> None:
@@ -373,6 +382,7 @@ class LeaderSession:
         if subscription is None:
             return None
         subscription.partition.watchers.pop(subscription, None)
+        self._awaiting_echo.pop(subscription, None)
         subscription.role.on_unfollowed(self.broker_id, subscription.request_echo)
         self._release(subscription.in_flight_bytes)
         return subscription

@@ -161,6 +161,23 @@ def test_leadership_is_confirmed_when_the_whole_isr_responds(tmp_path: Path) -> 
     assert not stream.to_follower(), "both asked at once"
 
 
+def test_echo_requests_to_a_stalled_follower_take_one_entry_and_are_answered_in_order(tmp_path: Path) -> None:
+    leader, follower = pair(tmp_path)
+    stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
+    stream.pump()
+    session, codes, frames = stream.leader_session, [], []
+    for _ in range(100):
+        leader.leading().confirm(1000, codes.append)
+        frames.append(session.next_frame(0))
+    assert len(session._awaiting_echo) == 1
+    for count in (1, 60, 100):
+        stream.follower_session.on_frame(frames[count - 1])
+        session.receive(stream.follower_session.next_frame(), count)
+        assert codes == [ErrorCode.NONE] * count
+        assert leader.role.followers[2].reached_ms == count
+    assert not session._awaiting_echo
+
+
 def test_an_unknowingly_deposed_leader_cannot_confirm_its_leadership(tmp_path: Path) -> None:
     """Messages that the follower sent before the confirmation request do not count."""
     leader, follower = pair(tmp_path)
