@@ -28,6 +28,11 @@ class DiskReserve:
     def held_bytes(self) -> int:
         return self._disk.allocated_bytes(RESERVE_FILE) if self._disk.exists(RESERVE_FILE) else 0
 
+    @property
+    def spared_bytes(self) -> int:
+        """What the records that end transactions must leave of the released reserve."""
+        return max(self._size_bytes // 2, FREE_BYTES_MIN)
+
     def hold(self) -> bool:
         """Allocate the reserve unless that has been done. Return False if the disk is too full for it."""
         disk, size = self._disk, self._size_bytes

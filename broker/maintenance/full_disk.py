@@ -1,7 +1,8 @@
 """Takes a broker whose disk is full out of service, and back into service once the disk has free space.
 
 While the disk is full, the broker refuses appends and the metadata says so. It then joins no ISR, and leads only the
-partitions that no other replica can lead, where it serves reads, applies deletions and compacts.
+partitions that no other replica can lead, where it serves reads, applies deletions and compacts. Only the records
+that end transactions are still written (`broker/replication/full_disks.py`).
 """
 
 import errno
@@ -53,6 +54,7 @@ class FullDisk:
     def on_full(self, error: OSError) -> None:
         """Called when the replicas begin to refuse appends."""
         self._reserve.release()
+        self._replicas.full_disks.spared_bytes = self._reserve.spared_bytes
         log.error(
             "the disk of the log directory is full (%s): appends are refused until compaction or retention frees "
             "space, or you delete a topic or records, shorten a retention or enlarge the disk",

@@ -48,10 +48,10 @@ class FollowerSession:
 
     `retry_later(key)` must call `follow` after a delay, and `retry_after(key, job)` once the disk has done that job.
     `on_bad_batches(partition, error)` reports batches that are corrupt or do not continue the log, and must also call
-    `follow` after a delay. With `is_disk_full`, batches are reported in that way too, and only the leader's offsets are
-    applied, so that deleted records are still removed. `on_damage` is called if damage in the local log prevents a
-    truncation. If `hold(handle, size, end_offset)` returns True for an append, the caller acknowledges it later with
-    `acknowledge`.
+    `follow` after a delay. With `is_disk_full`, batches that may not use the reserve are reported in that way too, and
+    only the leader's offsets are applied, so that deleted records are still removed. `on_damage` is called if damage in
+    the local log prevents a truncation. If `hold(handle, size, end_offset)` returns True for an append, the caller
+    acknowledges it later with `acknowledge`.
     """
 
     def __init__(
@@ -168,7 +168,7 @@ class FollowerSession:
     def _append(self, subscription: _Subscription, batches: memoryview, high_watermark: int, log_start: int) -> None:
         partition = subscription.partition
         try:
-            if self._is_disk_full and len(batches):
+            if self._is_disk_full and len(batches) and not partition.may_follow_on_full_disk(len(batches)):
                 partition.append_from_leader(batches[:0], high_watermark, log_start)
                 raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "the disk is full")
             partition.append_from_leader(batches, high_watermark, log_start)

@@ -102,7 +102,8 @@ def advanced_high_watermark(current: int, end_offsets: Iterable[int], isr_size: 
     """Return the high watermark, given the `end_offsets` of the maximal ISR including the leader.
 
     It never decreases, and does not advance while the committed ISR is smaller than min.insync.replicas (KIP-966). So
-    acknowledged records are always on at least that many replicas.
+    acknowledged records are always on at least that many replicas. Eligible replicas that count on full disks are
+    among the `end_offsets`, and lower `min_isr`.
     """
     if isr_size < min_isr:
         return current

@@ -12,6 +12,7 @@ from broker.log.append.validator import AppendOrigin
 from broker.log.partition_log import AppendInfo, PartitionLog
 from broker.replication import takeover
 from broker.replication.config import ReplicationConfig
+from broker.replication.full_disks import FullDisks, may_use_reserve
 from broker.replication.isr import (
     NO_STREAMLESS,
     CommittedIsr,
@@ -84,6 +85,7 @@ class Leadership:
         config: ReplicationConfig,
         watchers: Watchers,
         active: ActiveLeaderships,
+        full_disks: FullDisks,
     ) -> None:
         self.log = log
         isr = CommittedIsr(isr=tuple(sorted(image.isr)), partition_epoch=image.partition_epoch)
@@ -95,6 +97,7 @@ class Leadership:
         self._config = config
         self._watchers = watchers
         self._active = active
+        self._full_disks = full_disks
 
     def begin(self, previous: "Leadership | None", now_ms: int) -> None:
         """`previous` is the leadership of the same replica in the epoch before, whose requests go on waiting.
@@ -140,6 +143,25 @@ class Leadership:
     def _limit_min_isr(self) -> None:
         self.min_isr = min(self._config.min_insync_replicas, counted_replicas(self._image, self.role.isr))
 
+    def _full_eligible_replicas(self) -> tuple[int, ...]:
+        """Return the replicas outside a too small ISR that count for the records which end transactions.
+
+        Those are all last eligible replicas, if their disks are full. The high watermark waits for each of them, so
+        that any replica which the controller may elect still has all committed records.
+        """
+        image, isr = self._image, self.role.isr
+        # An older image, or a pending change, may hide an eligible replica.
+        is_current = isinstance(isr, CommittedIsr) and isr.partition_epoch == image.partition_epoch
+        if not (self._full_disks.brokers and is_current and len(isr.isr) < self.min_isr):
+            return ()
+        eligible = image.last_eligible
+        return eligible if self._full_disks.brokers.issuperset(eligible) and may_use_reserve(self.log, image) else ()
+
+    @property
+    def uses_reserve(self) -> bool:
+        """Whether an append would need a full disk, so that only records which end transactions may be written."""
+        return self._full_disks.includes_own or bool(self._full_eligible_replicas())
+
     def set_isolated(self, *, on: bool) -> None:
         """Refuse all writes before they are appended, and end the requests that wait for the followers."""
         role = self.role
@@ -172,7 +194,10 @@ class Leadership:
         role = self.role
         self.check_writable()
         self.mark_active()
-        if acks == ACKS_ALL:
+        if self._full_disks.brokers and (eligible := self._full_eligible_replicas()):
+            # Clients are refused with any acks, because the full followers would have to copy their batches first.
+            role.check_in_sync(self.min_isr - (len(eligible) if origin is AppendOrigin.COORDINATOR else 0))
+        elif acks == ACKS_ALL:
             role.check_in_sync(self.min_isr)
         if role.is_isolated:
             raise self._isolation_error()
@@ -198,9 +223,10 @@ class Leadership:
             raise takeover.read_only_error(self.log.partition.topic)
 
     def check_append(self) -> None:
-        """Raise the errors that `append` with acks=all would raise for any batch."""
+        """Raise the errors that `append` with acks=all would raise for any batch of a coordinator."""
         self.check_writable()
-        self.role.check_in_sync(self.min_isr)
+        counted = len(self._full_eligible_replicas()) if self._full_disks.brokers else 0
+        self.role.check_in_sync(self.min_isr - counted)
         if self.role.is_isolated:
             raise self._isolation_error()
 
@@ -262,6 +288,9 @@ class Leadership:
     def on_tick(self, now_ms: int) -> None:
         self._end_grace_period(now_ms)
         self.role.on_tick(self.log.log_end_offset, now_ms)
+        if self._full_disks.brokers:
+            # A follower may have acknowledged its records before the metadata said that its disk is full.
+            self._advance_high_watermark()
 
     def _end_grace_period(self, now_ms: int) -> None:
         if self.log.producers.in_new_leader_grace and now_ms >= self.role.grace_until_ms:
@@ -298,7 +327,11 @@ class Leadership:
 
     def _advance_high_watermark(self) -> None:
         role, lowest = self.role, self._written_end_offset
-        followers = role.followers
+        followers, min_isr = role.followers, self.min_isr
+        for broker in self._full_eligible_replicas() if self._full_disks.brokers else ():
+            progress = followers.get(broker)
+            lowest = min(lowest, progress.end_offset if progress and progress.disconnected_since_ms is None else -1)
+            min_isr -= 1
         for broker in role.isr.maximal:
             if broker != role.broker_id:
                 progress = followers.get(broker)
@@ -307,13 +340,13 @@ class Leadership:
                     lowest = end_offset
         if lowest <= self.log.high_watermark:
             return
-        new = advanced_high_watermark(self.log.high_watermark, (lowest,), len(role.isr.isr), self.min_isr)
+        new = advanced_high_watermark(self.log.high_watermark, (lowest,), len(role.isr.isr), min_isr)
         if new == self.log.high_watermark:
             return
         self.log.on_high_watermark(new)
         waiters = role.waiters
         if waiters and waiters[0].end_offset <= new:
-            code = role.committed_code(self.min_isr)
+            code = role.committed_code(min_isr)
             while waiters and waiters[0].end_offset <= new:
                 waiters.popleft().complete(code)
         self._notify_high_watermark()

@@ -29,7 +29,7 @@ from cluster.ids import ZERO_UUID, TopicIdPartition, TopicPartition, Uuid
 from cluster.metadata.commands import CommandEnvelope
 from cluster.metadata.image import MetadataImage, PartitionImage
 from cluster.metadata.serde import codec
-from cluster.metadata.topic_names import INTERNAL_TOPICS
+from cluster.metadata.topic_names import INTERNAL_TOPICS, TRANSACTION_STATE
 from cluster.records.batch import HEADER_SIZE, NO_PRODUCER_ID
 from cluster.seams import StateMachine
 from controller.server import ControllerServer
@@ -628,9 +628,17 @@ class Observer:
         maximal: tuple[int, ...],
     ) -> str:
         """Return the reason why the leader must not have committed with this ISR, or "" if it may."""
-        if len(isr) < leader.partition.leading().min_isr:
+        image, min_isr = leader.partition.image, leader.partition.leading().min_isr
+        if len(isr) < min_isr and image is not None and self._may_count_eligible(leader.partition, image):
+            isr, maximal = (*isr, *image.last_eligible), (*maximal, *image.last_eligible)
+        if len(set(isr)) < min_isr:
             return f"S9: the high watermark of {leader.mirror.where} moved with an ISR of {isr}"
         return next((lack for member in maximal if (lack := self._lack(member, key, leader, committed))), "")
+
+    def _may_count_eligible(self, leader: Partition, image: PartitionImage) -> bool:
+        """S9: the eligible replicas count only on full disks, and only where transactions must end."""
+        is_full = leader._full_disks.brokers.issuperset(image.last_eligible)
+        return is_full and (image.is_tiered or leader.topic == TRANSACTION_STATE)
 
     def _lack(self, broker_id: int, key: TopicIdPartition, leader: Watched, committed: Committed) -> str:
         """S9: each member of the maximal ISR has the committed records, and under group commit has them on disk."""

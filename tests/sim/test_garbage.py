@@ -10,7 +10,10 @@ from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceT
 from client.admin.health import check_health
 from client.consumer.consumer import Consumer
 from client.producer.producer import Producer
+from cluster.errors import KafkaError
+from cluster.metadata.topic_names import TRANSACTION_STATE
 from tests.sim.disk import SimDisk
+from tests.sim.scenario import TIERING_PROPERTIES
 from tests.sim.test_full_disks import KEY, latest_values, small_disks
 
 MIB = 2**20
@@ -22,9 +25,9 @@ def brokers(site):
     return [machine for machine in site.world.machines.values() if "broker" in machine.running]
 
 
-async def fill_with_other_files(site):
+async def fill_with_other_files(site, machines=None):
     """Let the disks end where they are used now, so that only garbage can make space."""
-    for machine in brokers(site):
+    for machine in machines or brokers(site):
         medium = machine.media["broker"]
         medium.health.capacity = medium.used_bytes()
         machine.running["broker"].server._on_storage_error(OSError(errno.ENOSPC, "full"))
@@ -202,6 +205,114 @@ def test_any_mix_of_policies_frees_small_disks(seed):
             await transaction.__aexit__(None, None, None)
 
     small_disks(16 * MIB).run(story)
+
+
+TIERING = TIERING_PROPERTIES | {"transaction.state.log.num.partitions": "1"}
+TIERED = {"remote_storage_enable": "true", "retention_ms": -1, "local_retention_ms": 1000}
+
+
+def tiered_disks():
+    return small_disks(1024 * MIB, TIERING | {"blumfeld.disk.reserve.bytes": str(3 * MIB)})
+
+
+async def hold_back_uploads(site, timeout_ms, **configs):
+    """Write 8 MB to a tiered topic behind an open transaction, and return that."""
+    await create(site, segment_bytes=MIB, **TIERED, **configs)
+    job = site.client(Producer, transactional_id="job", transaction_timeout_ms=timeout_ms)
+    await (transaction := job.transaction()).__aenter__()
+    await job.send_and_wait(KEY.topic, b"open", key=b"job")
+    await write(site, range(160))
+    return transaction
+
+
+def log_sizes(site, topic):
+    return [each.running["broker"].server._replicas.partition(topic, 0).log.size_bytes for each in brokers(site)]
+
+
+@pytest.mark.parametrize(
+    ("end", "outage"), [("commit", None), ("timeout", None), ("abort", "gone"), ("commit", "crash")]
+)
+def test_a_transaction_that_holds_back_uploads_ends_on_full_disks(end, outage):
+    async def story(site):
+        transaction = await hold_back_uploads(site, 30_000 if end == "timeout" else 900_000)
+        if outage == "gone":
+            await site.down({1: "kill"})
+        await fill_with_other_files(site)
+        await asyncio.sleep(5)
+        if outage == "crash":
+            (node, *_) = site.image.topic(KEY.topic).partitions[0].elr
+            await site.down({node: "kill"})
+            medium = site.world.machines[node].media["broker"]
+            medium.health.capacity = medium.used_bytes() + 2 * MIB
+            site.up(node)
+            await asyncio.sleep(10)
+        assert all(each.is_disk_full for each in site.image.brokers.values() if not each.fenced)
+        if end != "timeout":
+            await transaction.__aexit__(*((None,) * 3 if end == "commit" else (KeyError, KeyError(), None)))
+        await until_writes_resume(site)
+        found = await committed_values(site)
+        assert (b"job" in found) == (end == "commit")
+        assert found.keys() >= {b"%d" % each for each in range(160)}
+
+    tiered_disks().run(story)
+
+
+@pytest.mark.parametrize("full", [(1, 2, 3), (1, 2)], ids=str)
+def test_clients_write_nothing_into_the_reserve(full):
+    async def story(site):
+        transaction = await hold_back_uploads(site, 900_000)
+        idle = site.client(Producer, transactional_id="idle")
+        async with idle.transaction():
+            await idle.send(KEY.topic, b"done", key=b"idle")
+        await asyncio.sleep(1)
+        for node in full:
+            await fill_with_other_files(site, [site.world.machines[node]])
+        await asyncio.sleep(2)
+        before = log_sizes(site, KEY.topic), log_sizes(site, TRANSACTION_STATE)
+
+        async def begin(job):
+            async with job.transaction():
+                await job.send_and_wait(KEY.topic, VALUE)
+
+        unsafe = site.client(Producer, acks=1, enable_idempotence=False)
+        for attempt in (unsafe.send_and_wait(KEY.topic, VALUE), begin(site.client(Producer, transactional_id="new"))):
+            with pytest.raises((TimeoutError, KafkaError)):
+                await asyncio.wait_for(attempt, 5)
+        sent = asyncio.ensure_future(begin(idle))
+        await asyncio.sleep(5)
+        assert (log_sizes(site, KEY.topic), log_sizes(site, TRANSACTION_STATE)) == before
+        await transaction.__aexit__(None, None, None)
+        await until_writes_resume(site)
+        await sent
+
+    tiered_disks().run(story)
+
+
+@pytest.mark.parametrize("seed", range(2))
+def test_tiered_topics_with_open_transactions_free_small_disks(seed):
+    rng = random.Random(seed)
+
+    async def story(site):
+        topics, transactions = [f"t{number}" for number in range(rng.randint(1, 2))], []
+        for name in topics:
+            await create(site, name, segment_bytes=rng.choice((MIB // 4, 1024 * MIB)), **TIERED)
+        for number in range(rng.randint(1, 3)):
+            job = site.client(
+                Producer, transactional_id=f"job-{number}", transaction_timeout_ms=rng.choice((20_000, 40_000))
+            )
+            transactions.append(job.transaction())
+            await transactions[-1].__aenter__()
+            for name in topics:
+                await job.send_and_wait(name, b"open", key=b"job")
+        if seed % 2:
+            await site.down({rng.randint(1, 3): "kill"})
+        for _ in range(20):
+            topic = rng.choice(topics)
+            async with site.client(Producer, delivery_timeout_ms=120_000) as producer:
+                await asyncio.gather(*[await producer.send(topic, VALUE) for _ in range(30)])
+        assert any(each.text.endswith("has a full disk") for each in await site.admin.describe_history(limit=1000))
+
+    small_disks(28 * MIB, TIERING).run(story)
 
 
 def test_no_pass_fills_the_disk_with_the_files_that_it_has_replaced():

@@ -40,18 +40,19 @@ def replica(
     replica_lag_time_max_ms: int = 1000,
     log_config: LogConfig | None = None,
     disk: HostDisk | None = None,
+    topic: str = "t",
 ) -> Partition:
     """Return a new, empty replica on `disk`, or on its own disk below `directory`."""
     path = directory / f"broker-{broker_id}"
     path.mkdir(parents=True, exist_ok=True)
     log = create_log(
         FileCache(disk or HostDisk(str(path))),
-        TopicPartition("t", 0),
+        TopicPartition(topic, 0),
         TOPIC_ID,
         log_config or LogConfig(),
     )
     return Partition(
-        topic="t",
+        topic=topic,
         topic_id=TOPIC_ID,
         partition=0,
         broker_id=broker_id,

@@ -416,3 +416,18 @@ def test_a_description_has_every_field_of_the_open_transaction():
     assert (found.transactional_id, found.producer_id, found.producer_epoch) == (ID, 1000, 1)
     assert (found.transaction_timeout_ms, found.transaction_start_time_ms) == (TIMEOUT_MS, WALL_MS + 5)
     assert [(topic.topic, list(topic.partitions)) for topic in found.topics] == [("t", [0, 1])]
+
+
+def test_on_a_full_disk_a_transaction_ends_and_nothing_else_is_written():
+    rig = ShardRig(expiration_ms=0, expiration_check_interval_ms=1000)
+    producer = rig.begin()
+    rig.join(producer, PARTITIONS[0])
+    rig.shard._uses_reserve, count = lambda _: True, len(rig.records)
+    assert rig.join(producer, PARTITIONS[1]).code is ErrorCode.COORDINATOR_NOT_AVAILABLE
+    response = rig.end(producer, commit=True).response
+    rig.complete()
+    producer = Producer(response.producer_id, response.producer_epoch)
+    for refused in (rig.init(), rig.join(producer, PARTITIONS[0]), rig.end(producer, commit=False)):
+        assert refused.code is ErrorCode.COORDINATOR_NOT_AVAILABLE
+    rig.advance(2000)
+    assert (rig.state, len(rig.records)) == ("CompleteCommit", count + 2)
