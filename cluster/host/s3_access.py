@@ -17,6 +17,10 @@ from cluster.structures.value_class import value_class
 
 #: In the order of their precedence.
 _ENDPOINT_VARIABLES: Final = ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT")
+_ENDPOINT: Final = re.compile(
+    r"https?://(?:[^/@\s]+@)?(?:[\w.-]+|\[[0-9a-fA-F:.]+\])(?::(?P<port>[0-9]{1,5}))?(?:/[\w.~%!$&'()*+,;=:@/-]*)?",
+    re.ASCII,
+)
 
 
 class S3Keys(NamedTuple):
@@ -46,17 +50,35 @@ def s3_access(settings: StoreSettings, environment: Mapping[str, str]) -> S3Acce
     parameters = dict(settings.parameters)
     endpoints = [("the URL", parameters.get("endpoint"))]
     endpoints += [(variable, environment.get(variable)) for variable in _ENDPOINT_VARIABLES]
-    has_region = "region" in parameters or environment.get("AWS_REGION") or environment.get("AWS_DEFAULT_REGION")
+    given_region = parameters.get("region") or environment.get("AWS_REGION") or environment.get("AWS_DEFAULT_REGION")
     name = environment.get("AWS_PROFILE") or "default"
     # A node whose settings have the keys takes nothing from a profile that nobody has named.
     profile = _read_profile(name, environment) if settings.keys is None or environment.get("AWS_PROFILE") else {}
     endpoints.append((f"the profile {name}", profile.get("endpoint_url")))
     endpoint_source, endpoint = next((each for each in endpoints if each[1]), ("", None))
     keys, keys_source = _find_keys(settings, environment, name, profile)
-    region = None if has_region else profile.get("region")
-    return S3Access(
+    region = None if given_region or "region" in parameters else profile.get("region")
+    access = S3Access(
         endpoint=endpoint, endpoint_source=endpoint_source, region=region, keys=keys, keys_source=keys_source
     )
+    _check(access, given_region or region or "")
+    return access
+
+
+def _check(access: S3Access, region: str) -> None:
+    """Raise StoreError for values that do not fit into a request's URL or headers. With those, obstore panics."""
+    if access.endpoint is not None:
+        match = _ENDPOINT.fullmatch(access.endpoint)
+        if match is None or int(match["port"] or 0) >= 2**16:
+            raise StoreError(
+                f"the endpoint from {access.endpoint_source} is not a URL such as http://minio:9000 or "
+                "https://s3.example.com, without quotes and spaces"
+            )
+    if not all(key.isprintable() for key in access.keys or () if key):
+        raise StoreError(f"the keys from {access.keys_source} have a line break or a control character: remove it")
+    # Amazon's endpoint has the region in its host name.
+    if not (region.isprintable() if access.endpoint else re.fullmatch(r"[\w-]*", region, re.ASCII)):
+        raise StoreError(f"{region[:80]!r} is not the name of a region, such as us-east-1")
 
 
 def _find_keys(

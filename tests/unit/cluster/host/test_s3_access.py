@@ -62,3 +62,30 @@ def test_the_endpoint_and_the_region_of_a_profile_do_not_depend_on_its_keys(acce
     assert (access(**variables).endpoint, access(**variables).region) == ("http://minio:9000", "home")
     assert access(AWS_ENDPOINT_URL="https://all", **variables).endpoint == "https://all"
     assert access(keys=("x", "y"), **variables).endpoint is None
+
+
+@pytest.mark.parametrize("url", ["minio:9000", '"http://minio"', "http://minio\n", "http://:9", "http://minio:90000"])
+def test_a_malformed_endpoint_is_refused_with_its_source(access, url):
+    with pytest.raises(StoreError, match="endpoint from AWS_ENDPOINT_URL is not a URL such as http://"):
+        access(AWS_ENDPOINT_URL=url)
+    assert access("?endpoint=https://own", AWS_ENDPOINT_URL=url).endpoint == "https://own"
+
+
+@pytest.mark.parametrize("url", ["http://my_minio:9000/", "http://[::1]:9000", "https://s3.example.com/under/a-path"])
+def test_an_endpoint_may_have_a_port_a_path_and_an_ipv6_address(access, url):
+    assert access(AWS_ENDPOINT_URL=url).endpoint == url
+
+
+@pytest.mark.parametrize("variable", VARIABLES)
+def test_a_key_with_the_line_break_of_echo_is_refused_but_not_quoted(access, variable):
+    with pytest.raises(StoreError, match=r"keys from AWS_ACCESS_KEY_ID .* line break") as raised:
+        access(**VARIABLES | {variable: "hidden\n"})
+    assert "hidden" not in str(raised.value)
+
+
+def test_a_region_must_fit_into_a_header_and_into_amazons_host_name(access):
+    with pytest.raises(StoreError, match="is not the name of a region"):
+        access(AWS_REGION="home\n", AWS_ENDPOINT_URL="http://minio")
+    with pytest.raises(StoreError, match="is not the name of a region"):
+        access(AWS_DEFAULT_REGION='"us-east-1"')
+    assert access(AWS_REGION="default:cold", AWS_ENDPOINT_URL="http://ceph").region is None
