@@ -35,19 +35,23 @@ class Pod:
 
     def __init__(self, pods, spec, number):
         self.name, self.namespace = spec["metadata"]["name"], spec["metadata"]["namespace"]
-        self.spec, self.address = spec, f"10.0.{number // 250 + 1}.{number % 250 + 1}"
+        self.spec = spec
+        if self.namespace in pods.ipv6_namespaces:
+            self.address, host_ip, suffix = f"fd00:10::1:{number:x}", "fd00:10::1", "/64 nodad"
+        else:
+            self.address, host_ip, suffix = f"10.0.{number // 250 + 1}.{number % 250 + 1}", "10.0.0.1", "/16"
         self.directory = pods.directory / f"{self.name}.{number}"
         self.directory.mkdir()
         self.is_ready = self.is_stopping = False
         self.next_probe, self.failures, self.reported = 0.0, 0, None
         (self.container,) = spec["spec"]["containers"]
         secrets = pods.secrets(self.namespace)
-        fields = pod_fields(self.name, self.namespace, spec["spec"]["nodeName"], "10.0.0.1")
+        fields = pod_fields(self.name, self.namespace, spec["spec"]["nodeName"], host_ip)
         self.variables = {"PATH": pods.path, "PYTHONUNBUFFERED": "1"} | environment(self.container, fields, secrets)
         self.update_secrets(secrets)
         script = [
             "echo >&2 waiting for the network; read _",
-            f"ip link set lo up; ip address add {self.address}/16 dev eth0; ip link set eth0 up",
+            f"ip link set lo up; ip address add {self.address}{suffix} dev eth0; ip link set eth0 up",
             *(f"mount -t tmpfs none {path}" for path in ("/dev/shm", "/run", "/var/lib")),
         ]
         volumes = {each["name"]: each for each in spec["spec"].get("volumes", ())}
@@ -126,12 +130,15 @@ class Pods:
         self.running, self.started = {}, []
         #: The largest number of pods of each StatefulSet that were not ready at the same time, since it was cleared.
         self.most_unready = {}
+        #: The pods of these Kubernetes namespaces have an IPv6 address instead of an IPv4 address.
+        self.ipv6_namespaces = set()
         self._numbers, self._has_ended, self._volumes = itertools.count(), threading.Event(), set()
         health = directory / "blumfeld-health"
         health.write_text(f'#!/bin/sh\nexec {sys.executable} -IS {ROOT}/deploy/health.py "$@"\n')
         health.chmod(0o755)
         self.path = f"{directory}:{os.environ['PATH']}"
         shell("ip link add br0 address 02:00:00:00:00:01 up type bridge; ip address add 10.0.0.1/16 dev br0")
+        shell("ip address add fd00:10::1/64 nodad dev br0")
         for name, text in {"hosts": "127.0.0.1 localhost\n", "nsswitch.conf": "hosts: files\n"}.items():
             (directory / name).write_text(text)
             shell(f"mount --bind {directory}/{name} /etc/{name}")

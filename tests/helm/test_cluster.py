@@ -218,6 +218,24 @@ def test_a_secured_cluster_with_its_own_controllers_serves_all_its_parts(release
     assert "kept" in release.records("orders")
 
 
+def test_pods_with_only_ipv6_addresses_serve_all_ports(release, pods):
+    def get(service, port, path):
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with opener.open(f"http://{service}.{release.namespace}.svc:{port}{path}", timeout=60) as page:
+            return page.read().decode()
+
+    pods.ipv6_namespaces.add(release.namespace)
+    parts = {part: {"enabled": True} for part in ("external", "registry", "restProxy", "metrics")}
+    release.upgrade(topics=[{"name": "orders", "partitions": 3}], **parts)
+    addresses = subprocess.check_output(pods.last("blumfeld-0").command("ip", "address", "show", "eth0"), text=True)
+    assert "inet " not in addresses
+    with release.load("orders"):
+        release.run("cluster status --wait")
+    assert get("blumfeld-registry", 8081, "/subjects") == "[]"
+    assert "orders" in get("blumfeld-rest-proxy", 8082, "/topics")
+    assert "blumfeld_node_ready 1" in get("blumfeld-0.blumfeld", 9404, "/metrics")
+
+
 def test_one_node_grows_to_three_voters_and_an_upgrade_cures_a_wrong_setting(release, pods):
     one = {"brokers": {"count": 1}, "controllers": {"count": 1}}
     release.upgrade(**one)
