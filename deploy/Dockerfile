@@ -10,7 +10,12 @@
 # BASE is a Debian image with Python and its headers in /usr/local. BLUMFELD_COMPILE=0 builds faster and needs no
 # compiler, but the node then uses more CPU (docs/adr/0005-compiled.md).
 ARG BASE=python:3.11-slim
-FROM ${BASE} AS build
+FROM ${BASE} AS base
+
+# The base image has no bytecode for the standard library, and the node's user cannot write any, so precompile it.
+RUN python -c "import compileall, sysconfig; compileall.compile_dir(sysconfig.get_path('stdlib'), quiet=2, workers=0)"
+
+FROM base AS build
 
 ARG BLUMFELD_COMPILE=1
 RUN if [ "$BLUMFELD_COMPILE" != 0 ]; then \
@@ -21,13 +26,11 @@ RUN python -m pip install --no-cache-dir --disable-pip-version-check --root-user
         -c /usr/src/blumfeld/constraints.txt '/usr/src/blumfeld[re2,s3]'
 
 # Keep the whole base image, so that OpenSSL finds the CA certificates and scanners find the package list.
-FROM ${BASE}
+FROM base
 
-# Health checks in compose files call nc and netstat.
+# Health checks in compose files call nc and netstat. Scripts for Confluent's image expect that sh is bash.
 RUN apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends netcat-openbsd net-tools \
-    && rm -rf /var/lib/apt/lists/*
-# The base image has no bytecode for the standard library, and the node's user cannot write any, so precompile it.
-RUN python -c "import compileall, sysconfig; compileall.compile_dir(sysconfig.get_path('stdlib'), quiet=2, workers=0)"
+    && rm -rf /var/lib/apt/lists/* && ln -sf bash /bin/sh
 # Create the data directories of this image, and of Kafka's and ZooKeeper's. A new volume inherits its directory's owner.
 # Group 0 is for platforms that assign their own user id.
 RUN mkdir -m 775 -p /etc/blumfeld /var/lib/blumfeld /var/lib/kafka /var/lib/kafka/data /bitnami /bitnami/kafka \

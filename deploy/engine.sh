@@ -24,14 +24,14 @@ engine_start() {
   dockerd --ip 127.0.0.1 --host "$DOCKER_HOST" --data-root "$folder/data" --exec-root "$folder/exec" \
     --pidfile "$folder/docker.pid" >"$folder/dockerd.log" 2>&1 &
   ENGINE_PID=$!
-  for _ in $(seq 300); do
+  for _ in $(seq 600); do
     if docker info >/dev/null 2>&1; then
       return
     fi
     if ! kill -0 "$ENGINE_PID" 2>/dev/null; then
       break
     fi
-    sleep 0.1
+    sleep 0.5
   done
   echo "the Docker engine does not start; its log ends with" >&2
   tail -n 15 "$folder/dockerd.log" >&2

@@ -10,26 +10,25 @@ pass, and the nodes stop on request.
 """
 
 import json
-import subprocess
 import sys
 import tempfile
 import time
 from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
-from functools import partial
 from pathlib import Path
 from typing import Any
 
 from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient
 
+from deploy.containers import TIMEOUT_S, docker, run_command, wait_until
 from testkit.local.free_ports import free_ports
-from tests.e2e.harness import wait_for
 
 IMAGE = "blumfeld"
 RECORDS = 100
-#: The timeout for a cluster to become ready on a busy machine.
-WAIT_TIMEOUT_S = 90.0
+#: An example waits for health checks and for its group during much of its time.
+EXAMPLES_AT_ONCE = 2
 
 
 @dataclass(frozen=True)
@@ -171,18 +170,22 @@ def zookeeper(port: int) -> Example:
             "KAFKA_NUM_PARTITIONS": 5,
             "KAFKA_CREATE_TOPICS": "orders:2:2",
         }
+        # Kafka's tools start Python, so the check is not repeated once it has passed.
+        test = f"[ -f /tmp/healthy ] || {{ blumfeld-health && {check} && touch /tmp/healthy; }}"
         return {
             "ports": [f"127.0.0.1:{port + number}:{port + number}"],
             "environment": environment,
-            "healthcheck": {"test": f"blumfeld-health && {check}", "interval": "2s", "timeout": "60s", "retries": 90},
+            "healthcheck": {"test": test, "interval": "3s", "timeout": "120s", "retries": 100},
         }
 
     services = {
         "kafka-0": broker(0, "/opt/kafka/bin/kafka-topics.sh --zookeeper zookeeper:2181 --list"),
-        "kafka-1": broker(1, "netstat -ltn | grep 9093 && echo ruok | nc zookeeper 2181 | grep imok"),
+        "kafka-1": broker(
+            1, "netstat -ltn | grep 9093 && </dev/tcp/kafka-1/9093 && echo ruok | nc zookeeper 2181 | grep imok"
+        ),
     }
     script = (
-        "cub zk-ready zookeeper:2181 90 && cub kafka-ready -b kafka-0:9093 2 90 && "
+        "cub zk-ready zookeeper:2181 300 && cub kafka-ready -b kafka-0:9093 2 300 && "
         "until kafka-topics --bootstrap-server kafka-0:9093 --describe --topic orders; do sleep 1; done && "
         "kafka-topics --bootstrap-server kafka-1:9093 --create --topic payments"
     )
@@ -201,23 +204,16 @@ class Project:
         file = directory / "docker-compose.yml"
         # JSON is valid YAML.
         file.write_text(json.dumps({"version": "2.4", "services": services, "volumes": example.volumes}))
-        self._compose = [*compose, "-p", f"blumfeld-{example.name}", "-f", str(file)]
+        self._name = f"blumfeld-{example.name}"
+        self._compose = [*compose, "-p", self._name, "-f", str(file)]
 
     def compose(self, *arguments: str) -> str:
-        return _run(*self._compose, *arguments)
+        return run_command(*self._compose, *arguments)
 
     def container(self, service: str) -> str:
-        return self.compose("ps", "-q", service).strip()
-
-
-def _state(container: str, template: str) -> str:
-    return _run("docker", "inspect", "-f", template, container).strip()
-
-
-def _run(*command: str) -> str:
-    done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=120)
-    assert done.returncode == 0, f"{' '.join(command)}: {done.stdout[-2000:]}{done.stderr[-2000:]}"
-    return done.stdout
+        """Ask Docker, which starts much faster than docker-compose."""
+        label = "--filter=label=com.docker.compose"
+        return docker("ps", "-aq", f"{label}.project={self._name}", f"{label}.service={service}")
 
 
 def check(example: Example, compose: Sequence[str]) -> str:
@@ -229,44 +225,38 @@ def check(example: Example, compose: Sequence[str]) -> str:
             project.compose("up", "-d")
             brokers = len(example.services)
             admin = AdminClient({**example.client, "log_level": 0})
-            wait_for(lambda: _brokers(admin) == brokers or None, f"{brokers} brokers", WAIT_TIMEOUT_S)
+            wait_until(lambda: _brokers(admin) == brokers, f"{brokers} brokers")
             ready = time.monotonic() - started
-            for topic, partitions in example.topics.items():
-                wait_for(
-                    lambda topic=topic, n=partitions: _partitions(admin, topic) == n or None, topic, WAIT_TIMEOUT_S
-                )
+            wait_until(lambda: example.topics.items() <= _partitions(admin).items(), f"topics {example.topics}")
             for name in (name for name, service in example.others.items() if "command" in service):
-                assert _run("docker", "wait", project.container(name)).strip() == "0", name
+                assert docker("wait", project.container(name)) == "0", name
             _write_and_read(example.client)
-            reported = project.compose("exec", "-T", next(iter(example.services)),
-                                   "blumfeld", "topic", "list", "-b", example.inside)  # fmt: skip
-            assert "others" in reported, reported
             containers = [project.container(name) for name in example.services]
-            for each in containers:
-                healthy = partial(_state, each, "{{.State.Health.Status}}")
-                wait_for(lambda healthy=healthy: healthy() == "healthy" or None, "healthy container", WAIT_TIMEOUT_S)
+            reported = docker("exec", containers[0], "blumfeld", "topic", "list", "-b", example.inside, "--timeout=2m")
+            assert "others" in reported, reported
+            health = ("inspect", "-f", "{{.State.Health.Status}}", *containers)
+            wait_until(lambda: set(docker(*health).split()) == {"healthy"}, "healthy containers")
             started = time.monotonic()
-            _run("docker", "stop", "-t", "30", containers[-1])
+            docker("stop", "-t", "120", containers[-1])
             stopped = time.monotonic() - started
-            assert _state(containers[-1], "{{.State.ExitCode}}") == "0"
+            assert docker("inspect", "-f", "{{.State.ExitCode}}", containers[-1]) == "0"
             return f"{brokers} of {brokers} in service after {ready:.1f} s, one stopped in {stopped:.1f} s"
         except BaseException:
             print(project.compose("logs", "--no-color", "--tail", "30"), file=sys.stderr)
             raise
         finally:
-            project.compose("down", "-v", "-t", "5")
+            project.compose("down", "-v", "-t", "0")
 
 
 def _brokers(admin: AdminClient) -> int:
     try:
-        return len(admin.list_topics(timeout=1).brokers)
+        return len(admin.list_topics(timeout=5).brokers)
     except Exception:
         return 0
 
 
-def _partitions(admin: AdminClient, topic: str) -> int:
-    found = admin.list_topics(timeout=5).topics.get(topic)
-    return 0 if found is None else len(found.partitions)
+def _partitions(admin: AdminClient) -> dict[str, int]:
+    return {name: len(topic.partitions) for name, topic in admin.list_topics(timeout=5).topics.items()}
 
 
 def _write_and_read(client: dict[str, Any]) -> None:
@@ -274,11 +264,11 @@ def _write_and_read(client: dict[str, Any]) -> None:
     written = [str(number).encode() for number in range(RECORDS)]
     for value in written:
         producer.produce("others", value)
-    assert producer.flush(30) == 0, "some records are not acknowledged"
+    assert producer.flush(TIMEOUT_S) == 0, "some records are not acknowledged"
     consumer = Consumer({**client, "group.id": "others", "auto.offset.reset": "earliest"})
     consumer.subscribe(["others"])
     read: list[bytes | None] = []
-    deadline = time.monotonic() + WAIT_TIMEOUT_S
+    deadline = time.monotonic() + TIMEOUT_S
     while len(read) < RECORDS and time.monotonic() < deadline:
         read += [message.value() for message in consumer.consume(RECORDS, 1.0) if message.error() is None]
     consumer.close()
@@ -287,8 +277,10 @@ def _write_and_read(client: dict[str, Any]) -> None:
 
 def main(compose: Sequence[str]) -> None:
     port = free_ports(9)
-    for example in (apache(port), confluent(port + 3), bitnami(port + 4), zookeeper(port + 7)):
-        print(f"{example.name}-style compose file: {check(example, compose)}", flush=True)
+    examples = (zookeeper(port + 7), apache(port), bitnami(port + 4), confluent(port + 3))
+    with ThreadPoolExecutor(EXAMPLES_AT_ONCE) as pool:
+        for example, summary in zip(examples, pool.map(lambda each: check(each, compose), examples), strict=True):
+            print(f"{example.name}-style compose file: {summary}", flush=True)
 
 
 if __name__ == "__main__":

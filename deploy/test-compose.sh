@@ -21,8 +21,8 @@ cleanup() {
   if [ "$code" != 0 ] && [ -n "${COMPOSE:-}" ]; then
     $COMPOSE logs --no-color --tail 20 || true
   fi
-  if [ -n "${COMPOSE:-}" ]; then
-    $COMPOSE down -v --remove-orphans >"$WORK/down.log" 2>&1 || tail -n 5 "$WORK/down.log"
+  if [ -n "${COMPOSE:-}" ] && [ -z "${IS_DOWN:-}" ]; then
+    $COMPOSE down -v -t 0 --remove-orphans >"$WORK/down.log" 2>&1 || tail -n 5 "$WORK/down.log"
   fi
   engine_stop "$WORK"
   rm -rf "$WORK"
@@ -81,17 +81,23 @@ assert os.path.exists("/var/lib/dpkg/status"), "scanners find no list of package
 assert not shutil.which("gcc"), "the compiler is in the image"
 assert connection.__file__.endswith(".py" if sys.argv[1] == "0" else ".so"), connection.__file__' "$BLUMFELD_COMPILE"
 
-# healthy NAME: wait until the health check of a container passes.
+# container SERVICE: print the id of a service's container. Docker starts much faster than docker-compose.
+container() {
+  docker ps -aq --filter "label=com.docker.compose.project=$COMPOSE_PROJECT_NAME" --filter "label=com.docker.compose.service=$1"
+}
+
+# healthy SERVICE: wait until the health check of a container passes.
 healthy() {
-  local container _
-  container=$($COMPOSE ps -q "$1")
+  local id _
+  id=$(container "$1")
   for _ in $(seq 300); do
-    if [ "$(docker inspect -f '{{.State.Health.Status}}' "$container")" = healthy ]; then
-      return
-    fi
-    sleep 0.1
+    case $(docker inspect -f '{{.State.Status}} {{.State.Health.Status}}' "$id") in
+      "running healthy") return ;;
+      running*) sleep 1 ;;
+      *) break ;;
+    esac
   done
-  echo "$1 is not healthy: $(docker inspect -f '{{json .State.Health}}' "$container")" >&2
+  echo "$1 is not healthy: $(docker inspect -f '{{json .State}}' "$id")" >&2
   return 1
 }
 for service in node-1 node-2 node-3 schema-registry; do
@@ -110,16 +116,20 @@ assert response == {"id": 1}, response' "$REGISTRY_PORT"
 register
 
 # The clients' messages about broken connections are shown only if the test fails.
-"$PYTHON" -m deploy.failover "127.0.0.1:$PORT_1,127.0.0.1:$PORT_2,127.0.0.1:$PORT_3" $COMPOSE 2>"$WORK/failover.log" || {
+"$PYTHON" -m deploy.failover "127.0.0.1:$PORT_1,127.0.0.1:$PORT_2,127.0.0.1:$PORT_3" "$(container node-2)" "$(container console)" \
+  2>"$WORK/failover.log" || {
   tail -n 30 "$WORK/failover.log" >&2
   exit 1
 }
 register
-quietly down.log $COMPOSE down -v
+quietly down.log $COMPOSE down -v -t 0
+IS_DOWN=1
+echo "$SECONDS s  the failover has passed"
 
 "$PYTHON" -m deploy.others $COMPOSE 2>"$WORK/others.log" || {
   tail -n 60 "$WORK/others.log" >&2
   exit 1
 }
+echo "$SECONDS s  the compose files for other images have passed"
 
 "$PYTHON" -m pytest tests/containers -k "${PICK:-}"

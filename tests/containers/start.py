@@ -5,6 +5,12 @@ import sys
 from testcontainers.community.kafka import KafkaContainer
 
 container = KafkaContainer(sys.argv[1])
-with container.with_kraft() if sys.argv[2] == "kraft" else container:
+if sys.argv[2] == "kraft":
+    container.with_kraft()
+try:
+    # The default of 30 s is too short for a busy machine.
+    container.start(timeout=300)
     print(container.get_bootstrap_server(), flush=True)
     sys.stdin.read()
+finally:
+    container.stop()
