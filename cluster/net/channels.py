@@ -1,7 +1,8 @@
 """A pool of gRPC channels, one for each receiver at each endpoint that the process connects to.
 
 Nodes may restart on different ports, so the pool is bounded: the least recently used idle channel is closed first.
-An unused channel is closed too, because its pings wake grpcio's threads about 30 times a second.
+An unused channel on loopback is closed too, because its pings wake grpcio's threads about 30 times a second. Others
+stay open: a new connection needs a name server that may be down, and round trips that may exceed a call's timeout.
 """
 
 import asyncio
@@ -12,6 +13,7 @@ from typing import Final
 import grpc
 import grpc.aio
 
+from cluster.config.addresses import is_loopback
 from cluster.ids import Endpoint
 from cluster.net.receivers import UNNAMED_S
 
@@ -20,7 +22,7 @@ CHANNELS_MAX: Final = 32
 #: A failed channel is replaced once it is this old. gRPC would retry by itself, but its backoff for an unresolvable
 #: host name grows to two minutes.
 FAILED_AGE_S: Final = 1.0
-#: A channel is closed after this long without a call or a stream. Periodic calls come more often.
+#: A channel on loopback is closed after this long without a call or a stream. Periodic calls come more often.
 IDLE_S: Final = 5.0
 
 _Key = tuple[Endpoint, str]
@@ -38,7 +40,7 @@ class Channels:
         self._pooled: dict[grpc.aio.Channel, tuple[_Key, float]] = {}
         #: The number of active calls and streams of each channel that has any, also if it has left the pool.
         self._uses: Counter[grpc.aio.Channel] = Counter()
-        #: The timer of each pooled channel that is not in use.
+        #: The timer of each pooled channel on loopback that is not in use.
         self._idle_timers: dict[grpc.aio.Channel, asyncio.TimerHandle] = {}
         self._closing: set[asyncio.Task[None]] = set()
         #: Held so that grpcio stays initialized. It shuts down when the last channel of the process is freed.
@@ -69,10 +71,12 @@ class Channels:
         self._uses[channel] -= 1
         if not self._uses[channel]:
             del self._uses[channel]
-            if channel in self._pooled:
-                self._idle_timers[channel] = asyncio.get_running_loop().call_later(IDLE_S, self.retire, channel)
-            else:
+            if channel not in self._pooled:
                 self._close_soon(channel)
+                return
+            (peer, _), _ = self._pooled[channel]
+            if is_loopback(peer.host):
+                self._idle_timers[channel] = asyncio.get_running_loop().call_later(IDLE_S, self.retire, channel)
 
     def retire(self, channel: grpc.aio.Channel) -> None:
         """Let the next caller resolve the name again, and close `channel` once it is idle."""
