@@ -3,6 +3,8 @@
 import asyncio
 from collections.abc import Callable
 
+from cluster.net.failures import report_failure
+
 
 class SharedTimer:
     """The first call of a callback may come early. Later ones are a full interval apart, also after a stall."""
@@ -30,4 +32,7 @@ class SharedTimer:
         self._start()
         for owner in tuple(self._callbacks):
             if (callback := self._callbacks.get(owner)) is not None:
-                callback()
+                try:
+                    callback()
+                except Exception as error:
+                    report_failure("a periodic callback", error)

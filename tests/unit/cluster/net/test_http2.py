@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from cluster.config.properties import BrokerProperties
 from cluster.ids import Endpoint
-from cluster.net import http2
+from cluster.net import http2, loop_net
 from cluster.net.header_codec import Headers
 from cluster.net.http2 import Http2Connection, Http2Stream
 from cluster.net.loop_net import LoopNet
@@ -287,7 +287,7 @@ def test_a_length_prefix_alone_causes_no_large_allocation() -> None:
 
 def test_cancelling_just_as_the_connection_is_made_leaks_nothing(monkeypatch) -> None:
     """The event loop closes such a transport without notifying the protocol."""
-    monkeypatch.setattr(http2, "KEEPALIVE_S", 0.001)
+    monkeypatch.setattr(loop_net, "KEEPALIVE_S", 0.001)
     made = Http2Connection.connection_made
     complaints = []
 

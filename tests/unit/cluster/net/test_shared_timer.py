@@ -38,3 +38,15 @@ def test_a_callback_may_discard_itself_and_a_later_one():
         assert calls == ["a"]
 
     run(scenario)
+
+
+def test_a_callback_that_raises_is_reported_and_delays_no_other():
+    async def scenario():
+        timer, calls, reports = SharedTimer(1), [], []
+        asyncio.get_running_loop().set_exception_handler(lambda _, context: reports.append(type(context["exception"])))
+        timer.add("a", lambda: 1 / 0)
+        timer.add("b", lambda: calls.append("b"))
+        await asyncio.sleep(2.5)
+        assert (calls, reports) == (["b"] * 2, [ZeroDivisionError] * 2)
+
+    run(scenario)
