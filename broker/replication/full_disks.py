@@ -27,6 +27,12 @@ class FullDisks:
             [each.broker_id for each in image.brokers.values() if each.is_disk_full and not each.fenced]
         )
 
+    def counted(self, topic: str, image: PartitionImage) -> tuple[int, ...]:
+        """Return the replicas outside the ISR whose acknowledgements may yet commit the end of a transaction."""
+        if not self.brokers or not (topic == TRANSACTION_STATE or image.is_tiered):
+            return ()
+        return tuple([each for each in image.last_eligible if each in self.brokers])
+
     def may_append(self, log: PartitionLog, image: PartitionImage | None, size: int) -> bool:
         """Return whether `size` bytes may be appended although this broker's disk is full. Raises OSError."""
         if image is None or not may_use_reserve(log, image):

@@ -263,8 +263,8 @@ class Leadership:
 
         A leader that is partitioned from the controllers and the other replicas does not learn that it was replaced.
         Any successor comes from the ISR, so every ISR member must confirm that it still follows. Eligible leader
-        replicas (KIP-966) are not asked: while there are any, the ISR is too small for writes, and most of them are
-        down.
+        replicas (KIP-966) are not asked: most of them are down, and a successor among them commits nothing without
+        this replica until its ISR has grown.
         """
         self.mark_active()
         self.role.confirm(deadline_ms, complete)

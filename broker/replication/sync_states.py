@@ -10,6 +10,7 @@ from typing import Final
 from broker.log.catalog.catalog import Catalog
 from broker.log.catalog.entry import SyncState
 from broker.replication.flusher import Flusher
+from broker.replication.full_disks import FullDisks
 from broker.replication.partition import Partition
 from cluster.seams import Clock
 from cluster.tasks.wakeup import Wakeup
@@ -29,12 +30,14 @@ class SyncStates:
         broker_id: int,
         catalog: Catalog,
         clock: Clock,
+        full_disks: FullDisks,
         on_stored: Callable[[Partition], None],
         on_storage_error: Callable[[OSError], None],
     ) -> None:
         self._broker_id = broker_id
         self._catalog = catalog
         self._clock = clock
+        self._full_disks = full_disks
         self._on_stored = on_stored
         self._on_storage_error = on_storage_error
         self._due: dict[Partition, SyncState] = {}
@@ -45,7 +48,9 @@ class SyncStates:
         image = partition.image
         self._due.pop(partition, None)
         if image is not None and self._broker_id in image.isr:
-            state = SyncState(is_flushed, tuple([each for each in image.replicas if each not in image.isr]))
+            # A replica that still counts may get committed records which this log has not synced.
+            current = (*image.isr, *self._full_disks.counted(partition.topic, image))
+            state = SyncState(is_flushed, tuple([each for each in image.replicas if each not in current]))
             if state != partition.log.sync_state:
                 self._due[partition] = state
                 self._wakeup.set()

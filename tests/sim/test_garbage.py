@@ -247,6 +247,11 @@ def test_a_transaction_that_holds_back_uploads_ends_on_full_disks(end, outage):
             site.up(node)
             await asyncio.sleep(10)
         assert all(each.is_disk_full for each in site.image.brokers.values() if not each.fenced)
+        for topic in (KEY.topic, TRANSACTION_STATE):
+            state = site.image.topic(topic).partitions[0]
+            log = site.world.machines[state.leader].running["broker"].server._replicas.partition(topic, 0).log
+            assert state.last_eligible
+            assert not set(state.last_eligible) & set(log.sync_state.outdated_replicas), "those get the next records"
         if end != "timeout":
             await transaction.__aexit__(*((None,) * 3 if end == "commit" else (KeyError, KeyError(), None)))
         await until_writes_resume(site)
