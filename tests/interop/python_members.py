@@ -103,6 +103,14 @@ def cooperative_confluent_member(bootstrap: str, topic: str, group: str, instanc
     confluent_member(bootstrap, topic, group, instance, "cooperative-sticky")
 
 
+def load_partitions(consumer: kafka.KafkaConsumer, topic: str) -> None:
+    """Call this before the first poll, which otherwise may assign no partitions, and must then join again.
+
+    kafka-python 3.0 never completes that second join if a poll times out during it, and sends no more heartbeats.
+    """
+    assert consumer.partitions_for_topic(topic)
+
+
 def kafka_python_member(bootstrap: str, topic: str, group: str, instance: str | None) -> None:
     printer = EventPrinter()
 
@@ -123,6 +131,7 @@ def kafka_python_member(bootstrap: str, topic: str, group: str, instance: str | 
         enable_auto_commit=False,
     )
     consumer.subscribe([topic], listener=Listener())
+    load_partitions(consumer, topic)
     while not printer.closing.is_set():
         try:
             batches = consumer.poll(_POLL_MS, max_records=_RECORDS_MAX)

@@ -21,6 +21,7 @@ from tests.e2e.harness import running_cluster
 from tests.interop.apache_kafka import running_kafka
 from tests.interop.console import tool
 from tests.interop.programs import run_program
+from tests.interop.python_members import load_partitions
 from tests.interop.retries import CLOSE_DEADLOCK, SESSION_EXPIRY
 
 PARTITIONS = 6
@@ -281,6 +282,7 @@ def kafka_python(on: Scenario, kind: str) -> _Thread:
         session_timeout_ms=10_000,
         heartbeat_interval_ms=300,
     )
+    load_partitions(consumer, on.topic)
 
     def read() -> list[tuple[int, int]]:
         found = consumer.poll(timeout_ms=200)

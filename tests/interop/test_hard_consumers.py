@@ -27,6 +27,8 @@ pytestmark = [SESSION_EXPIRY, CLOSE_DEADLOCK]
 
 SETTINGS = {
     "min.insync.replicas": "2",
+    # A group's history starts again with a new coordinator, so no broker may be fenced because the machine is busy.
+    "broker.session.timeout.ms": "60000",
     "group.initial.rebalance.delay.ms": "0",
     "group.min.session.timeout.ms": "1000",
     "group.consumer.heartbeat.interval.ms": "200",
