@@ -190,6 +190,7 @@ def test_older_records_gaps_and_a_recreated_topic_are_shown_and_a_search_has_an_
     page.goto(f"{console.url}#/topics/events/records?from=99999")
     expect(page.get_by_text("No records from there on")).to_be_visible()
     page.get_by_label("From").fill("")
+    page.get_by_text("More filters").click()
     page.get_by_label("JSON field").fill("n")
     button(page, "Search").click()
     expect(page).to_have_url(re.compile(r"records\?field=n$"))
@@ -413,6 +414,7 @@ def test_records_have_decodings_columns_a_sample_and_links_to_their_schema(lab, 
         for key in (299, 300):
             producer.send("counts", {"sums": [1, 2**53 + key]}, key=key.to_bytes(8))
     page.goto(f"{console.url}#/topics/counts")
+    page.get_by_text("More filters").click()
     page.get_by_label("Key contains").fill("299")
     page.get_by_label("Columns").fill("sums.1, none")
     page.get_by_label("Keys as").select_option("long")
@@ -443,6 +445,8 @@ def test_one_click_finds_an_early_record_and_all_matches_are_counted_exported_an
             status = "paid" if number % 400 else f"={MARKUP}"
             producer.send("orders", json.dumps({"status": status}), key=f"order-{number}")
     page.goto(f"{console.url}#/topics/orders")
+    expect(page.get_by_label("Where")).to_be_hidden()
+    page.get_by_text("More filters").click()
     page.get_by_label("Where").fill("status != 'paid'")
     page.keyboard.press("Enter")
     expect(page.get_by_role("alert")).to_contain_text("is not understood")
@@ -481,6 +485,7 @@ def test_a_search_reads_what_its_first_step_left_and_long_headers_are_shown(lab,
 
     page.route("**/records/search", without_time, times=1)
     page.goto(f"{console.url}#/topics/slow/records?exact_key=k&columns=city")
+    expect(page.get_by_label("Columns")).to_be_visible()
     expect(page.get_by_text("1 record shown, 1 read, back to the beginning")).to_be_visible()
     expect(page.locator(".record summary")).to_contain_text("München4.0 KiB")
     page.locator(".record summary").click()

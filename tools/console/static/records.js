@@ -141,7 +141,7 @@ export function recordsTab({ show, signal, query }, topic) {
     const warnings = [search.latest?.warning, ...(search.latest?.notes ?? [])].filter(Boolean);
     const notes = [
       search.note,
-      heldBack && `an open transaction holds back ${heldBack} -> tick "Uncommitted too" and search again`,
+      heldBack && `an open transaction holds back ${heldBack} -> search with "Uncommitted too", under "More filters"`,
     ].filter(Boolean);
     show(
       card(

@@ -27,6 +27,8 @@ const INPUTS = {
 };
 const SELECTS = { key_as: "Keys as", value_as: "Values as" };
 const FLAGS = { ignore_case: "Ignore case", uncommitted: "Uncommitted too" };
+/** These fields are always shown. The others are folded away until one of them has a value. */
+const COMMON = ["topics", "from", "until", "exact_key", "text"];
 
 export const ALL_FIELDS = Object.keys({ ...INPUTS, ...SELECTS, ...FLAGS }).filter((name) => name !== "topics");
 
@@ -90,20 +92,33 @@ export function searchForm({ topic, tab, names, values, onsearch, isSecondary })
       ...attributes,
     });
   };
+  const inputs = (isCommon) =>
+    shown(INPUTS)
+      .filter(([name]) => COMMON.includes(name) === isCommon)
+      .map(([name, [label, attributes]]) => field(label, input(name, attributes)));
   return h(
     "form.fields",
     { onsubmit, "data-key": "form", class: isSecondary && "secondary" },
-    shown(INPUTS).map(([name, [label, attributes]]) => field(label, input(name, attributes))),
+    inputs(true),
     h(
       "datalist",
       { id: "positions" },
       positions.map((value) => h("option", { value })),
     ),
-    shown(SELECTS).map(([name, label]) => field(label, select(name, DECODINGS, values[name], { onchange }))),
+    h("button.primary", "Search"),
     h(
-      "div.tools",
-      shown(FLAGS).map(([name, label]) => checkbox(label, { name, checked: String(values[name]) === "true" })),
-      h("button.primary", "Search"),
+      "details.more-filters",
+      { open: names.some((name) => values[name] && !COMMON.includes(name)) },
+      h("summary", "More filters"),
+      h(
+        "div.fields",
+        inputs(false),
+        shown(SELECTS).map(([name, label]) => field(label, select(name, DECODINGS, values[name], { onchange }))),
+        h(
+          "div.tools",
+          shown(FLAGS).map(([name, label]) => checkbox(label, { name, checked: String(values[name]) === "true" })),
+        ),
+      ),
     ),
   );
 }
