@@ -36,7 +36,7 @@ UNTIMED  := $(addprefix tests/unit/,broker/coordinator broker/log broker/mainten
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help demo check test test-long console package compiled test-compiled fuzz sanitize sim new-seeds new-outages mutants soak e2e chaos chaos-smoke interop same-faults compose chart manifest helm bench bench-counts bench-smoke bench-tiered profile proto docs site coverage lock format clean
+.PHONY: help demo check test test-long console package compiled test-compiled fuzz sanitize sim new-seeds new-outages mutants soak e2e chaos chaos-smoke interop same-faults compose chart release manifest helm bench bench-counts bench-smoke bench-tiered profile proto docs site coverage lock format clean
 
 help:            ## list the targets
 	@grep -hE '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 16
@@ -204,6 +204,9 @@ compose: $(VENV)/development   ## docker-compose: three containers, one killed u
 
 chart: $(VENV)/development $(HELM)/ready ## lint and render the Helm chart (needs helm or micromamba)
 	$(WITH_HELM) $(BIN)/pytest tests/helm/test_chart.py
+
+release:                       ## build the source package, the wheel and the image, and run the demo with each; PICK=packages
+	PYTHON=$(PYTHON) deploy/release.sh $(PICK)
 
 manifest: $(HELM)/ready        ## render the chart's defaults into deploy/kubernetes.yaml
 	@{ sed '/^---/,$$d' deploy/kubernetes.yaml && $(WITH_HELM) helm template blumfeld deploy/chart --no-hooks; } > build/kubernetes.yaml

@@ -54,3 +54,31 @@ engine_stop() {
     umount "$mount" || true
   done
 }
+
+SUBSTITUTE_BASE=blumfeld-base
+
+# engine_prepare DIR PYTHON: starts an engine unless one runs, and sets BASE to the base image. That is python:3.11-slim,
+# or a substitute with this Python if no registry is reachable.
+engine_prepare() {
+  if ! docker info >/dev/null 2>&1; then
+    engine_start "$1"
+    echo "$SECONDS s  a Docker engine runs"
+  fi
+  export BASE=python:3.11-slim
+  if ! docker image inspect "$BASE" >/dev/null 2>&1 && ! timeout 60 docker pull -q "$BASE" >/dev/null 2>&1; then
+    BASE=$SUBSTITUTE_BASE
+    quietly "$1/base.log" deploy/base-image.sh "$BASE" "$2"
+    echo "$SECONDS s  no registry answers: the base image is made from this machine"
+  fi
+}
+
+# quietly LOG COMMAND...: show a command's output only if it fails.
+quietly() {
+  local log=$1
+  shift
+  "$@" >"$log" 2>&1 || {
+    echo "failed: $*" >&2
+    tail -n 30 "$log" >&2
+    return 1
+  }
+}
