@@ -5,7 +5,7 @@ an offset that a transaction has committed must match that transaction's records
 written to since then are read again during the hold. The log of `__consumer_offsets` tells which groups these are.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Final
 
 from client.errors import failure
@@ -15,7 +15,7 @@ from cluster.ids import TopicPartition
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.topic_names import CONSUMER_OFFSETS
 from cluster.records.batch import iterate_batches
-from cluster.records.record import decode_records
+from cluster.records.record import Record, decode_records
 from cluster.wire.codec import decode_message
 from cluster.wire.messages.internal_records import OffsetCommitKey
 from tools.backup.calls import BackupAdmin
@@ -39,6 +39,9 @@ class GroupReader:
         self._groups: Mapping[str, GroupOffsets] = {}
         #: Up to where each partition of `__consumer_offsets` was scanned. None if the user may not read that topic.
         self._positions: dict[TopicPartition, int] | None = None
+        #: The partitions whose scan has met a gap. Compaction may have removed a transaction's commit there, so the
+        #: group of every later commit, which may be its replacement, counts as transactional.
+        self._compacted: set[TopicPartition] = set()
         self._transactional: set[str] = set()
 
     def is_valid_for(self, metadata: MetadataImage) -> bool:
@@ -89,15 +92,19 @@ class GroupReader:
                 raise failure(ErrorCode.NOT_COORDINATOR, f"{key.topic}/{key.partition}", "its leader has changed")
             assert isinstance(data.records, bytes | bytearray | memoryview), "decoded records are one buffer"
             for position, header in iterate_batches(data.records):
-                if header.is_transactional and not header.is_control:
+                if header.record_count < header.next_offset - positions[key]:
+                    self._compacted.add(key)
+                if (header.is_transactional or key in self._compacted) and not header.is_control:
                     records = decode_records(data.records, header, position)
-                    self._transactional.update(_group_of(record.key) for record in records if record.key)
+                    self._transactional.update(_committing_groups(records))
                 positions[key] = header.next_offset
 
 
-def _group_of(key: bytes) -> str:
-    """Return the group in the key of a committed offset, the only kind of record that transactions write."""
-    return decode_message(OffsetCommitKey, int.from_bytes(key[:_VERSION_SIZE], "big"), key[_VERSION_SIZE:]).group
+def _committing_groups(records: Iterable[Record]) -> Iterator[str]:
+    """Yield the group of each record that is a committed offset."""
+    for record in records:
+        if record.key and (version := int.from_bytes(record.key[:_VERSION_SIZE], "big")) in OffsetCommitKey.versions:
+            yield decode_message(OffsetCommitKey, version, record.key[_VERSION_SIZE:]).group
 
 
 def _coordinator_epochs(metadata: MetadataImage) -> list[int]:
