@@ -5,6 +5,7 @@ import socket
 import subprocess
 import time
 from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from itertools import cycle
 from typing import Final
 
@@ -14,6 +15,7 @@ from cluster.ids import Endpoint
 
 log = logging.getLogger(__name__)
 
+_SERVICE_NAMES: Final = ("zookeeper", "zk")
 _TIMEOUT_S: Final = 2.0
 _STATUS_BYTES_MAX: Final = 4096
 _RETRY_S: Final = 0.2
@@ -23,18 +25,17 @@ _WARNING_INTERVAL_S: Final = 60.0
 
 def is_named_zookeeper() -> bool:
     """Some of ZooKeeper's images need no variable, so only the name of the service tells what the container is."""
+    with ThreadPoolExecutor() as pool:
+        own, *named = pool.map(_addresses, (socket.gethostname(), *_SERVICE_NAMES))
+    return any(own & each for each in named)
+
+
+def _addresses(name: str) -> set[str]:
     try:
         # Unlike a lookup in this process, a program can be given a time limit.
-        named, own = (
-            subprocess.run(["getent", "ahosts", name], capture_output=True, text=True, timeout=_TIMEOUT_S).stdout
-            for name in ("zookeeper", socket.gethostname())
-        )
+        lines = subprocess.run(["getent", "ahosts", name], capture_output=True, text=True, timeout=_TIMEOUT_S).stdout
     except (OSError, subprocess.TimeoutExpired):
-        return False
-    return not _addresses(named).isdisjoint(_addresses(own))
-
-
-def _addresses(lines: str) -> set[str]:
+        return set()
     return {line.partition(" ")[0] for line in lines.splitlines()}
 
 

@@ -105,6 +105,14 @@ def test_a_container_without_variables_is_a_controller_only_under_zookeepers_nam
     monkeypatch.setattr(settings, "is_named_zookeeper", lambda: True)
     assert not config_of(read({})).is_broker
     assert config_of(read({"KAFKA_NODE_ID": "1"})).is_broker
+    assert "`zkServer.sh status`" in read({}).node.origins[-1]
+
+
+@pytest.mark.parametrize(("service", "expected"), [("zookeeper", True), ("zk", True), ("kafka", False)])
+def test_the_name_of_the_service_is_the_one_with_the_containers_address(monkeypatch, service, expected):
+    addresses = {"zookeeper": {"10.0.0.9"}, socket.gethostname(): {"10.0.0.2"}, service: {"10.0.0.2"}}
+    monkeypatch.setattr(zookeeper, "_addresses", lambda name: addresses.get(name, set()))
+    assert zookeeper.is_named_zookeeper() == expected
 
 
 @pytest.mark.parametrize(
