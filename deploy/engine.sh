@@ -1,4 +1,4 @@
-# Runs a private Docker engine in a directory, on machines without one. Source this file; it needs root and Debian with apt.
+# Provides a Docker engine and a base image. Source this file. A private engine, for machines without one, needs root and Debian with apt.
 # shellcheck shell=bash
 
 # engine_start DIR: installs what is missing, starts the engine, points DOCKER_HOST at it.

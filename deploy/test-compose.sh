@@ -10,7 +10,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 PYTHON=${PYTHON:-.venv/bin/python}
 WORK=$(mktemp -d)
-export COMPOSE_PROJECT_NAME=blumfeld-test COMPOSE_FILE=deploy/docker-compose.yml BASE=python:3.11-slim
+export COMPOSE_PROJECT_NAME=blumfeld-test COMPOSE_FILE=deploy/docker-compose.yml
 export BLUMFELD_COMPILE=${BLUMFELD_COMPILE:-0}
 
 . deploy/engine.sh
@@ -32,21 +32,7 @@ cleanup() {
 trap cleanup EXIT
 trap 'exit 130' INT TERM
 
-# quietly LOG COMMAND...: show a command's output only if it fails.
-quietly() {
-  local log=$WORK/$1
-  shift
-  "$@" >"$log" 2>&1 || {
-    echo "failed: $*" >&2
-    tail -n 30 "$log" >&2
-    return 1
-  }
-}
-
-if ! docker info >/dev/null 2>&1; then
-  engine_start "$WORK"
-  echo "$SECONDS s  a Docker engine runs"
-fi
+engine_prepare "$WORK" "${IMAGE_PYTHON:-$PYTHON}"
 
 if docker compose version >/dev/null 2>&1; then
   COMPOSE="docker compose"
@@ -54,11 +40,6 @@ else
   COMPOSE="docker-compose"
 fi
 
-if ! docker image inspect "$BASE" >/dev/null 2>&1 && ! timeout 60 docker pull -q "$BASE" >/dev/null 2>&1; then
-  BASE=blumfeld-base
-  quietly base.log deploy/base-image.sh "$BASE" "${IMAGE_PYTHON:-$PYTHON}"
-  echo "$SECONDS s  no registry answers: the base image is made from this machine"
-fi
 read -r PORT_1 PORT_2 PORT_3 CONSOLE_PORT REGISTRY_PORT < <("$PYTHON" -c '
 import itertools, socket
 def is_free(port):
@@ -70,10 +51,10 @@ def is_free(port):
 # Neither the kernel nor another test hands out these ports while the image is built.
 print(*itertools.islice(filter(is_free, range(18000, 19000)), 5))')
 export PORT_1 PORT_2 PORT_3 CONSOLE_PORT REGISTRY_PORT
-quietly up.log $COMPOSE up -d --build
+quietly "$WORK/up.log" $COMPOSE up -d --build
 echo "$SECONDS s  the image is built: $(docker image inspect -f '{{.Size}}' blumfeld | awk '{ printf "%d MB", $1 / 1e6 }')"
 
-quietly image.log docker run --rm --network none --entrypoint python blumfeld -c '
+quietly "$WORK/image.log" docker run --rm --network none --entrypoint python blumfeld -c '
 import os, shutil, ssl, sys
 from blumfeld.broker.network import connection
 assert ssl.create_default_context().cert_store_stats()["x509_ca"], "the image trusts no certificate authority"
@@ -107,7 +88,7 @@ echo "$SECONDS s  three nodes and the schema registry are healthy"
 
 # register: register a schema, which must get the id 1 every time.
 register() {
-  quietly registry.log "$PYTHON" -c '
+  quietly "$WORK/registry.log" "$PYTHON" -c '
 import sys
 from tests.e2e.test_registry import call, record
 response = call(f"http://127.0.0.1:{sys.argv[1]}/subjects/orders-value/versions", "POST", schema=record())
@@ -122,7 +103,7 @@ register
   exit 1
 }
 register
-quietly down.log $COMPOSE down -v -t 0
+quietly "$WORK/down.log" $COMPOSE down -v -t 0
 IS_DOWN=1
 echo "$SECONDS s  the failover has passed"
 
