@@ -130,7 +130,7 @@ def _takes_zookeepers_place(environment: Mapping[str, str], settings: Settings, 
 def _controller(settings: Settings, server: zookeeper.Server) -> ContainerSettings:
     values = {"log.dir": DEFAULT_SETTINGS["log.dir"], **server.settings}
     origin = f"for a controller in ZooKeeper's place: {', '.join(map('='.join, values.items()))}"
-    hint = "if a health check calls zkCli.sh or a path in ZooKeeper's image, replace it by `zkServer.sh status`"
+    hint = "for a health check: call `zkServer.sh status`, without a directory; this image has no zkCli.sh"
     node = replace(settings, values={**settings.values, **values}, origins=(*settings.origins, origin, hint))
     return ContainerSettings(node, (), ensemble_port=server.client_port if VOTERS in values else None)
 
