@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from cli.terminal import echo
 from client.admin.admin import ConfigResource, ResourceType
-from client.offsets import EARLIEST
+from client.offsets import EARLIEST, LATEST
 from client.wording import count
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition, Uuid
@@ -65,9 +65,12 @@ async def send_committed(admin: BackupAdmin, log: SalvagedLog, key: TopicPartiti
         if not number % _STEP_BATCHES:
             progress.show(f"{key}: {number:,} batches checked")
             await asyncio.sleep(0)
+    # The leader deletes the records below the start offset that it is sent, and an earlier run may have written some.
+    first, end = [(await admin.offsets_at([key], at))[key].offset for at in (EARLIEST, LATEST)]
+    start_offset = log.start_offset if first == end else 0
     for chunk in _chunks(committed.read()):
         await admin.restore_batches(
-            key, topic_id, b"".join(chunk), previous_end_offset=sent.end_offset, log_start_offset=log.start_offset
+            key, topic_id, b"".join(chunk), previous_end_offset=sent.end_offset, log_start_offset=start_offset
         )
         for batch in chunk:
             sent.add(batch)

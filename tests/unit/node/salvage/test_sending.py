@@ -1,0 +1,30 @@
+"""What salvage writes into a partition stays there, and what it cannot write is named."""
+
+import asyncio
+
+from cli.salvage.sending import send_committed
+from node.salvage.deleted_log import deleted_logs
+from tests.unit.broker.log.test_deleted_segments import VALUES
+from tests.unit.node.salvage.test_deleted_log import files, plain_batches, replica
+from tests.unit.tools.backup.rig import KEY, Rig
+
+
+class NewTopic(Rig):
+    async def describe_configs(self, resources):
+        self.config |= {"retention.ms": "-1", "retention.bytes": "-1"}
+        return await super().describe_configs(resources, None)
+
+    def send(self, log):
+        return asyncio.run(send_committed(self, log, KEY, self.topic_id))
+
+    def values(self):
+        return [value for _, _, value in self.visible()[2]]
+
+
+def test_a_copy_that_begins_later_adds_its_records_and_deletes_none(tmp_path):
+    earlier = replica(tmp_path / "1", plain_batches(range(20)), 400)
+    later = replica(tmp_path / "2", plain_batches(range(30)), 400)
+    files(later)[0].unlink()
+    topic = NewTopic(tmp_path)
+    assert [topic.send(*deleted_logs([root])).losses for root in (earlier, later)] == [[], []]
+    assert topic.values() == VALUES
