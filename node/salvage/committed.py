@@ -54,9 +54,12 @@ class CommittedBatches:
             self._end(producer_id, outcomes.get(producer_id))
 
     def read(self) -> Iterator[bytearray]:
-        start_offset = self._log.start_offset
+        """Also renews `unavailable`, because a running broker may have removed files since the survey."""
+        start_offset, self.unavailable = self._log.start_offset, []
         for item in self._log.read():
-            if isinstance(item, Batch) and self._is_visible(item.header):
+            if isinstance(item, Unavailable):
+                self._add_unavailable(item)
+            elif self._is_visible(item.header):
                 header = item.header._replace(
                     attributes=item.header.attributes & ~batch.TRANSACTIONAL_BIT,
                     producer_id=batch.NO_PRODUCER_ID,

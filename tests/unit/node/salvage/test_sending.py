@@ -28,3 +28,16 @@ def test_a_copy_that_begins_later_adds_its_records_and_deletes_none(tmp_path):
     topic = NewTopic(tmp_path)
     assert [topic.send(*deleted_logs([root])).losses for root in (earlier, later)] == [[], []]
     assert topic.values() == VALUES
+
+
+def test_a_segment_that_its_broker_removes_after_the_survey_is_named(tmp_path):
+    root = replica(tmp_path / "1", plain_batches(range(30)), 400)
+    (log,), topic = deleted_logs([root]), NewTopic(tmp_path)
+
+    def end_of_survey(producer_ids):
+        files(root)[0].unlink()
+        return {}
+
+    log.later_outcomes = end_of_survey
+    losses = topic.send(log).losses
+    assert (topic.values(), losses) == (VALUES[5:], ["the offsets 0 to 4, which are corrupt or missing"])
