@@ -44,6 +44,7 @@ class _Item(NamedTuple):
     next_offset: int
     batch: Batch | None
     segment: DeletedSegment
+    disk: Disk
 
 
 def find_log_directories(directories: Iterable[Path]) -> list[Path]:
@@ -99,17 +100,20 @@ class DeletedLog:
     def read(self) -> Iterator[Batch | Unavailable]:
         """Yield each committed batch once, and the offsets that no copy has."""
         known_offset = offset = self.start_offset
-        epoch = -1
+        epoch, disk = -1, None
         #: For each open transaction, when the segment with its first batch was set aside.
         open_since: dict[int, int] = {}
         for item in heapq.merge(*map(_read_copy, self.copies), key=_order):
             if item.first_offset > known_offset:
                 yield Unavailable(known_offset, item.first_offset)
             known_offset = max(known_offset, item.next_offset)
-            # A replica that has missed an unclean election has other batches, of an older epoch.
-            if item.batch is None or item.first_offset < offset or item.batch.header.leader_epoch < epoch:
+            if item.batch is None or item.first_offset < offset:
                 continue
             header = item.batch.header
+            # A replica that has missed an unclean election has other batches, of an older epoch. Within one copy, an
+            # epoch falls only if it is corrupt: no checksum covers it.
+            if header.leader_epoch < epoch and item.disk is not disk:
+                continue
             if item.first_offset > offset and any(each != item.segment.running_ms for each in open_since.values()):
                 # Compaction removes the marker of a transaction whose records retention has removed.
                 yield Unavailable(offset, offset)
@@ -118,7 +122,7 @@ class DeletedLog:
                 open_since.pop(header.producer_id, None)
             elif header.is_transactional:
                 open_since.setdefault(header.producer_id, item.segment.running_ms)
-            offset, epoch = header.next_offset, header.leader_epoch
+            offset, epoch, disk = header.next_offset, header.leader_epoch, item.disk
             yield item.batch
         if offset < self.end_offset:
             # Even without a loss, the offsets after the last batch may have held a marker.
@@ -174,7 +178,7 @@ def _read_copy(segments: Iterable[StoredSegment]) -> Iterator[_Item]:
         with suppress(FileNotFoundError), closing(stored.disk.open(stored.path)) as file:
             for first_offset, next_offset, batch in _intact_ranges(file, name):
                 if (first := max(first_offset, name.first_offset)) < (end := min(next_offset, name.committed_offset)):
-                    yield _Item(first, end, batch, name)
+                    yield _Item(first, end, batch, name, stored.disk)
 
 
 def _intact_ranges(file: File, name: DeletedSegment) -> Iterator[tuple[int, int, Batch | None]]:

@@ -98,6 +98,17 @@ def test_a_replica_that_has_missed_an_unclean_election_adds_none_of_its_diverged
     assert recovered(diverged, elected)[0] == [*VALUES[:4], b"new"]
 
 
+@pytest.mark.parametrize("epoch", [0, 257])
+@pytest.mark.parametrize("sizes", [[400], [400, 800], [800, 400]])
+def test_a_corrupt_leader_epoch_costs_no_record(tmp_path, sizes, epoch):
+    roots = [replica(tmp_path / str(size), plain_batches(range(30)), size) for size in sizes]
+    file = files(tmp_path / "400")[1]
+    content = bytearray(file.read_bytes())
+    stamp(content, 5, epoch)
+    file.write_bytes(content)
+    assert recovered(*roots)[0] == VALUES
+
+
 @pytest.mark.parametrize("ends", [[2], [2, 4]], ids=["living", "set aside"])
 def test_a_marker_that_compaction_has_removed_is_not_replaced_by_the_next_one(tmp_path, ends):
     batches = [
