@@ -83,7 +83,7 @@ async def backup(
 
 
 def _echo_skipped(manifest: Manifest) -> None:
-    """Name what a backup lacks because partitions were offline."""
+    """Name what a backup lacks because partitions were offline, or records were deleted during the run."""
     for key, name in user_partitions(manifest.metadata):
         if name in manifest.skipped:
             copy = manifest.partitions[key]
@@ -92,6 +92,9 @@ def _echo_skipped(manifest: Manifest) -> None:
     for topic, consequence in _WITHOUT_COORDINATORS.items():
         if offline := sum(name.topic == topic for name in manifest.skipped):
             echo(f"incomplete: {topic} had {count(offline, 'offline partition')}, so {consequence}")
+    if manifest.overtaken:
+        partitions = some_of({f"{key.topic}/{key.partition}" for key in manifest.overtaken})
+        echo(f"incomplete: groups skip records of {partitions} that were deleted during the run -> back up again")
 
 
 async def check(path: Path) -> None:
@@ -99,7 +102,8 @@ async def check(path: Path) -> None:
     async with _reporting() as progress:
         with folder.for_reading() as manifest:
             await survey_backup(folder, manifest, progress)
-    echo(f"{path} is {'an' if manifest.skipped else 'a complete and'} intact backup of {_describe(manifest)}")
+    is_complete = not (manifest.skipped or manifest.overtaken)
+    echo(f"{path} is {'a complete and' if is_complete else 'an'} intact backup of {_describe(manifest)}")
     _echo_skipped(manifest)
 
 

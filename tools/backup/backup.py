@@ -37,6 +37,8 @@ from tools.backup.progress import Progress, work_through
 from tools.backup.topic_choice import ALL_TOPICS, TopicChoice
 
 _CUTS_MAX: Final = 10
+#: From this cut on, deleted records that a group has yet to read are reported instead of causing another cut.
+_OVERTAKEN_CUTS_MAX: Final = 5
 #: A copy of a compacted log below this size is not replaced just because it has grown.
 _COMPACTED_BYTES_MIN: Final = 64 * 2**20
 
@@ -167,18 +169,38 @@ async def _copy(
     cut = await next_cut()
     copies = await _reusable_copies(admin, folder, cut, None if full else previous)
     damaged: set[TopicPartition] = set()
-    for _ in range(_CUTS_MAX):
+    for attempt in range(1, _CUTS_MAX + 1):
         cut = replace(cut, skipped=cut.skipped | damaged)
         outdated, unreadable = await _copy_to(admin, folder, progress, cut, copies, skip_offline=skip_offline)
         damaged |= unreadable
-        if not outdated:
-            return _manifest(folder, replace(cut, skipped=cut.skipped | damaged), copies, previous)
+        cut = replace(cut, skipped=cut.skipped | damaged)
+        overtaken = _overtaken(cut, copies)
+        if not outdated and (not overtaken or attempt >= _OVERTAKEN_CUTS_MAX):
+            return replace(_manifest(folder, cut, copies, previous), overtaken=overtaken)
         progress.begin("reading the groups and end offsets again")
         cut = await next_cut()
     key, reason = next(iter(outdated.items()))
     raise BackupError(
         f"the logs changed during each of {_CUTS_MAX} attempts ({key.topic}/{key.partition}: {reason}) -> try "
         "again; for a compacted topic, raise min.compaction.lag.ms"
+    )
+
+
+def _overtaken(cut: Cut, copies: _Copies) -> frozenset[TopicPartition]:
+    """Return the partitions in which records that a group had not read at the cut were deleted before their copy.
+
+    Kafka Streams deletes the records of a repartition topic once it has processed them. Their output is after the cut.
+    """
+    deleted = {
+        name: range(cut.earlier_starts[name].offset if name in cut.earlier_starts else 0, copies[key].start_offset)
+        for key, name in user_partitions(cut.metadata)
+        if name not in cut.skipped
+    }
+    return frozenset(
+        name
+        for group in cut.groups.values()
+        for name, at in group.offsets.items()
+        if at.offset in deleted.get(name, ())
     )
 
 

@@ -45,7 +45,9 @@ class Cut:
     groups: Mapping[str, GroupOffsets]
     #: The high watermarks, each with the leader epoch at that offset.
     ends: Mapping[TopicPartition, OffsetAndTimestamp]
+    #: The log start offsets, read after the ends and before them. A new partition may have no earlier one.
     starts: Mapping[TopicPartition, OffsetAndTimestamp]
+    earlier_starts: Mapping[TopicPartition, OffsetAndTimestamp]
     #: The offline partitions, also of internal topics. They have neither an end nor a start.
     skipped: frozenset[TopicPartition] = frozenset()
 
@@ -109,6 +111,7 @@ async def take_foreign_cut(
             metadata=source.with_inherited_configs(metadata),
             groups=await with_share_starts(admin, groups, source.notes.add),
             taken_ms=admin.cluster.clock.wall_ms(),
+            earlier_starts=await _offsets(admin, metadata, EARLIEST, skipped),
             ends=await _offsets(admin, metadata, LATEST, skipped),
             starts=await _offsets(admin, metadata, EARLIEST, skipped),
             skipped=skipped,
@@ -127,8 +130,9 @@ async def _read_during_hold(
     topics: TopicChoice,
 ) -> Cut:
     """`exported` is the latest result of `export_metadata`, with only the chosen topics."""
-    hold_id, taken_ms = admin.cluster.rng.uuid(), admin.cluster.clock.wall_ms()
     fingerprint, metadata = exported
+    earlier_starts = await _offsets(admin, metadata, EARLIEST, skipped)
+    hold_id, taken_ms = admin.cluster.rng.uuid(), admin.cluster.clock.wall_ms()
     try:
         async with asyncio.timeout(hold_ms / 1000):
             offsets_by_broker = await admin.hold_commits(brokers, hold_id, hold_ms, hold_ms)
@@ -155,6 +159,7 @@ async def _read_during_hold(
         groups=offsets,
         ends=ends,
         starts=await _offsets(admin, metadata, EARLIEST, skipped),
+        earlier_starts=earlier_starts,
         skipped=skipped.intersection(_leaders(metadata)),
     )
 

@@ -86,6 +86,8 @@ class Manifest:
     groups: Mapping[str, GroupOffsets]
     #: The partitions that were offline, also of internal topics. Their records or groups are those of an earlier run.
     skipped: frozenset[TopicPartition] = frozenset()
+    #: The partitions that lack records which a group has yet to read, because they were deleted during the run.
+    overtaken: frozenset[TopicPartition] = frozenset()
 
     @property
     def size_bytes(self) -> int:
@@ -127,6 +129,7 @@ def only_topics(manifest: Manifest, names: Collection[str]) -> Manifest:
         partitions={key: manifest.partitions[key] for key in partitions},
         groups=only_partitions(manifest.groups, set(partitions.values())),
         skipped=frozenset(key for key in manifest.skipped if key.topic in names or key.topic in INTERNAL_TOPICS),
+        overtaken=frozenset(key for key in manifest.overtaken if key.topic in names),
     )
 
 
@@ -157,6 +160,7 @@ def render_manifest(manifest: Manifest) -> bytes:
             for group_id, group in manifest.groups.items()
         ],
         "skipped": sorted(manifest.skipped),
+        "overtaken": sorted(manifest.overtaken),
     }
     body = json.dumps(content).encode() + b"\n"
     return b"%s%d %s\n%s" % (
@@ -199,10 +203,13 @@ def _manifest(content: Any) -> Manifest:
             for item in content["partitions"]
         },
         groups={_typed(item["group_id"], str): _group(item) for item in content["groups"]},
-        skipped=frozenset(
-            TopicPartition(_typed(topic, str), _typed(number, int)) for topic, number in content.get("skipped", ())
-        ),
+        skipped=_partitions(content.get("skipped", ())),
+        overtaken=_partitions(content.get("overtaken", ())),
     )
+
+
+def _partitions(items: Any) -> frozenset[TopicPartition]:
+    return frozenset(TopicPartition(_typed(topic, str), _typed(number, int)) for topic, number in items)
 
 
 def _copy(item: Any) -> PartitionCopy:

@@ -10,7 +10,9 @@ from types import SimpleNamespace
 
 import pytest
 
+from cli.backup.run import check
 from client.admin.cluster import DamagedOffsets
+from client.offsets import OffsetAndMetadata
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
 from cluster.metadata.topic_names import CONSUMER_OFFSETS
@@ -18,10 +20,10 @@ from cluster.records.batch import HEADER_SIZE, parse_header, stamp
 from cluster.records.compression import CompressionType
 from cluster.records.record import ControlType, EndTxnMarker, assemble, build_end_txn_marker
 from tests.unit.broker.api.rig import partition_image
-from tests.unit.tools.backup.rig import Rig, batch_at
+from tests.unit.tools.backup.rig import KEY, Rig, batch_at
 from tools.backup import calls, cut, folder, partition_copier
 from tools.backup.backup import can_extend_compacted
-from tools.backup.manifest import BackupError, BatchFile, PartitionCopy
+from tools.backup.manifest import BackupError, BatchFile, GroupOffsets, PartitionCopy
 
 
 @pytest.fixture(autouse=True)
@@ -180,6 +182,52 @@ def test_a_key_is_not_lost_if_compaction_replaces_it_by_a_record_after_the_cut(t
     source.before_fetch = once(lambda: source.set_log(batch_at(1, "other"), batch_at(2, "k=2")))
     source.back_up()
     assert [value for _, _, value in source.restored().visible()[2]] == [b"other", b"k=2"]
+
+
+class Repartitioning(Rig):
+    """A job is two records behind the end, and deletes what it has processed. Another group was abandoned long ago."""
+
+    position = 2
+
+    def __init__(self, directory):
+        super().__init__(directory, *numbered(0, 4), start=2)
+
+    def work(self):
+        self.position += 3
+        self.set_log(*numbered(0, self.position + 2), start=self.position)
+
+    async def all_group_offsets(self, **_):
+        offsets = {"job": self.position, "abandoned": 1}
+        return {
+            name: GroupOffsets(is_share=False, offsets={KEY: OffsetAndMetadata(at)}) for name, at in offsets.items()
+        }
+
+
+@pytest.mark.parametrize("moment", ["fetch", "release"])
+def test_a_group_skips_no_records_that_it_deletes_during_the_run(tmp_path, moment):
+    async def hold_commits(node_ids, hold_id, duration_ms, timeout_ms):
+        if not duration_ms:
+            work()
+        return {}
+
+    source = Repartitioning(tmp_path)
+    work = once(source.work)
+    if moment == "fetch":
+        source.before_fetch = work
+    else:
+        source.hold_commits = hold_commits
+    manifest = source.back_up().manifest
+    assert (manifest.groups["job"].offsets[KEY].offset, source.restored().visible()) == (5, source.visible())
+    assert not manifest.overtaken
+
+
+def test_a_backup_that_deletions_keep_overtaking_says_that_it_is_incomplete(tmp_path, capsys):
+    source = Repartitioning(tmp_path)
+    source.before_fetch = source.work
+    source.back_up()
+    asyncio.run(check(tmp_path / "backup"))
+    said = capsys.readouterr().out
+    assert ("a complete" in said, "incomplete: groups skip records of t/0" in said) == (False, True)
 
 
 def test_a_compacted_log_is_copied_again_if_a_tombstone_may_have_come_and_gone(tmp_path):
