@@ -62,7 +62,7 @@ class PartitionCopier:
             self.copy = replace(self.copy, end_offset=self._end_offset)
             await self._finish_file()
         except _LogChanged:
-            self.outdated = "its log was truncated"
+            self.outdated = self.outdated or "its log was truncated"
             self._discard()
         except KafkaError as error:
             if error.code not in TOPIC_GONE:
@@ -135,6 +135,10 @@ class PartitionCopier:
         """Records below `end_offset` are missing. Compaction may have replaced them with records after the cut."""
         if end_offset > self.copy.end_offset:
             self.outdated = "compaction removed new records before they were copied"
+            if self.copy.first_size_bytes:
+                # The gap may have held a tombstone or a marker for the records of an earlier run. The age of that run
+                # cannot rule this out, because the topic's config may have been another meanwhile.
+                raise _LogChanged
 
     async def _finish_file(self) -> None:
         if self._writer is not None:

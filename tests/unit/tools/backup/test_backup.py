@@ -230,9 +230,11 @@ def test_a_backup_that_deletions_keep_overtaking_says_that_it_is_incomplete(tmp_
     assert ("a complete" in said, "incomplete: groups skip records of t/0" in said) == (False, True)
 
 
-def test_a_compacted_log_is_copied_again_if_a_tombstone_may_have_come_and_gone(tmp_path):
+@pytest.mark.parametrize(("policy", "retention_ms"), [("compact", "0"), ("compact", "86400000"), ("delete", "0")])
+def test_a_compacted_log_is_copied_again_if_a_tombstone_may_have_come_and_gone(tmp_path, policy, retention_ms):
+    """The config may have been another between the runs."""
     source = Rig(tmp_path, batch_at(0, "k=1"), batch_at(1, "other"))
-    source.config = {"cleanup.policy": "compact", "delete.retention.ms": "0"}
+    source.config = {"cleanup.policy": policy, "delete.retention.ms": retention_ms}
     source.back_up()
     source.set_log(batch_at(1, "other"), batch_at(3, "last"))
     source.back_up()
