@@ -247,14 +247,13 @@ def _advertised(settings: Mapping[str, str], listeners: str, own_host: str, is_k
 
 def _protocols(settings: Mapping[str, str], listeners: str) -> tuple[dict[str, str], dict[str, str]]:
     """Return the security protocols by listener name: one dict for the client listeners, one for the controller."""
-    protocol_map = dict(
-        text.partition(":")[::2] for text in _split_commas(settings.get("listener.security.protocol.map", "").upper())
-    )
+    entries = (text.partition(":") for text in _split_commas(settings.get("listener.security.protocol.map", "")))
+    protocol_map = {name.strip().upper(): protocol.strip().upper() for name, _, protocol in entries}
     controllers = _split_commas(settings.get("controller.listener.names", "CONTROLLER").upper())
     clients = [name.upper() for name, _, _ in _split_listeners(listeners) if name.upper() not in controllers]
 
     def protocols_of(names: list[str]) -> dict[str, str]:
-        return {name: protocol_map.get(name, name if name in PROTOCOLS else "PLAINTEXT").strip() for name in names}
+        return {name: protocol_map.get(name, name if name in PROTOCOLS else "PLAINTEXT") for name in names}
 
     return protocols_of(clients), protocols_of(controllers[:1])
 

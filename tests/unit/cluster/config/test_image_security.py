@@ -209,6 +209,13 @@ def test_certificates_are_found_at_bitnami_paths() -> None:
         node(secured)
 
 
+@pytest.mark.parametrize("colon", [" : ", " :", ": "])
+def test_spaces_in_the_protocol_map_leave_no_listener_open(colon):
+    variables = {"KAFKA_CLIENT_USERS": "alice", "KAFKA_CLIENT_PASSWORDS": "secret"}
+    variables["KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP"] = f"CONTROLLER:PLAINTEXT, EXTERNAL{colon}SASL_PLAINTEXT"
+    assert plain_users(node(BITNAMI | variables), "EXTERNAL") == {"alice": "secret"}
+
+
 def test_ssl_in_a_listener_name_does_not_enable_tls() -> None:
     environment = {"KAFKA_LISTENERS": "NOSSL://:9092,CONTROLLER://:9093", "KAFKA_SSL_KEY_CREDENTIALS": "not there"}
     assert node(environment).listeners[0].tls is None
