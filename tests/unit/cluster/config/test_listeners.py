@@ -191,6 +191,21 @@ def test_likely_mistakes_cause_a_warning(values: dict[str, str], words: str) -> 
     assert not any(words in warning for warning in config().properties.warnings)
 
 
+@pytest.mark.parametrize(
+    ("entries", "more", "words"),
+    [
+        ("OUTER:SSL,CONTROLLER:PLAINTEXT", {}, "listener OUT has no TLS and no login"),
+        ("OUT:PLAINTEXT,CONTROLER:SSL", {}, "listener CONTROLLER has no TLS and no login"),
+        ("OUT:PLAINTEXT,CONTROLLER:SSL", {"controller.listener.names": "OLD,CONTROLLER"}, "CONTROLLER:SSL is ignored"),
+        ("OUT:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT", {}, ""),
+        ("OUT:SSL,CONTROLLER:PLAINTEXT,ELSEWHERE:SSL", {}, ""),
+    ],
+)
+def test_an_entry_that_secures_no_port_causes_a_warning_if_a_port_stays_open(entries, more, words):
+    warnings = config(**more, **{"listener.security.protocol.map": entries}).properties.warnings
+    assert [words in each for each in warnings if "ignored" in each] == ([True] if words else [])
+
+
 def test_repr_does_not_show_secrets() -> None:
     values = {
         "ssl.key.password": "SECRET", "ssl.keystore.password": "SECRET", "ssl.truststore.location": "/t",
