@@ -206,6 +206,21 @@ def test_an_entry_that_secures_no_port_causes_a_warning_if_a_port_stays_open(ent
     assert [words in each for each in warnings if "ignored" in each] == ([True] if words else [])
 
 
+@pytest.mark.parametrize(
+    ("values", "names"),
+    [
+        ({}, []),
+        ({"ssl.client.auth": "required"}, ["SASL_SSL"]),
+        ({"ssl.client.auth": "required", "listener.name.sasl_ssl.ssl.client.auth": "none"}, []),
+        ({"listener.name.sasl_ssl.ssl.client.auth": "required"}, []),
+        ({"listener.name.out.ssl.client.auth": "required"}, ["OUT"]),
+    ],
+)
+def test_a_listener_that_asks_for_no_certificate_despite_the_setting_causes_a_warning(values, names):
+    warnings = config(**values, **{"ssl.truststore.location": "/t"}).properties.warnings
+    assert [each.split()[1] for each in warnings if "asks for no client certificate" in each] == names
+
+
 def test_repr_does_not_show_secrets() -> None:
     values = {
         "ssl.key.password": "SECRET", "ssl.keystore.password": "SECRET", "ssl.truststore.location": "/t",
