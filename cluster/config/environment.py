@@ -30,6 +30,8 @@ _TOOLS: Final = re.compile(
 )
 #: Variables that Kubernetes sets in every container for a service whose name starts with "kafka".
 _KUBERNETES: Final = re.compile(r"KAFKA_(?:.*_)?(?:SERVICE_(?:HOST|PORT)(?:_.*)?|PORT(?:_[0-9]+_(?:TCP|UDP)(?:_.*)?)?)")
+#: The settings whose variables have that form too. KAFKA_PORT used to be a Kafka setting.
+_PORT_SETTINGS: Final = ("KAFKA_PORT", "KAFKA_BLUMFELD_NODE_PORT", "KAFKA_CFG_BLUMFELD_NODE_PORT")
 
 
 @value_class(frozen=True, slots=True)
@@ -83,8 +85,8 @@ def read_environment(environment: Mapping[str, str]) -> EnvironmentSettings:
 
 def _is_unrelated(variable: str, value: str) -> bool:
     if _KUBERNETES.fullmatch(variable):
-        # KAFKA_PORT used to be a Kafka setting. Kubernetes sets it to a URL, so a plain number came from the user.
-        return variable != "KAFKA_PORT" or "://" in value
+        # Kubernetes sets such a variable to a URL, so a plain number came from the user.
+        return variable not in _PORT_SETTINGS or "://" in value
     return _TOOLS.fullmatch(variable) is not None
 
 

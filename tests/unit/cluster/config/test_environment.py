@@ -5,6 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.config.environment import read_environment
+from cluster.config.keys import BROKER_KEYS
 from cluster.config.properties import parse_properties
 from cluster.config.values import ConfigError
 
@@ -49,12 +50,20 @@ def test_a_variable_maps_to_a_config_key(variable: str, key: str) -> None:
         "KAFKA_UI_SERVICE_PORT_HTTP",
         "KAFKA_PORT_9092_TCP_ADDR",
         "KAFKA_0_PORT",
+        "KAFKA_BLUMFELD_NODE_PORT",
     ],
 )
 def test_unrelated_variables_are_ignored(variable: str) -> None:
     found = read_environment({variable: "tcp://10.0.0.1:9092"})
     assert not found.values
     assert not found.warnings
+
+
+@pytest.mark.parametrize("prefix", ["KAFKA_", "KAFKA_CFG_"])
+def test_every_key_can_be_set_by_a_variable(prefix):
+    keys = set(BROKER_KEYS)
+    variables = {prefix + key.replace("_", "__").replace("-", "___").replace(".", "_").upper(): "1" for key in keys}
+    assert keys - read_environment(variables).values.keys() == set()
 
 
 def test_an_unknown_key_causes_a_warning_with_a_suggestion() -> None:
