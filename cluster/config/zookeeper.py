@@ -40,15 +40,18 @@ AUTHORIZERS: Final = ("kafka.security.authorizer.AclAuthorizer", "kafka.security
 #: With these keys, a broker's data in ZooKeeper can be changed only after a login, or over TLS.
 PROTECTING_KEYS: Final = ("zookeeper.set.acl", "zookeeper.ssl.client.enable")
 
-#: A variable with its value, or a Java option, that makes ZooKeeper ask for a login or for TLS.
+#: A variable with its value, a Java option, or a line of zoo.cfg that makes ZooKeeper ask for a login or for TLS.
 _PROTECTION: Final = re.compile(
-    r"^ZOO_(?:ENABLE_AUTH|TLS_CLIENT_ENABLE)(?==(?:yes|true|1)$)|^ZOOKEEPER_SECURE_CLIENT_PORT(?==.)"
-    r"|-Dzookeeper\.(?:sessionRequireClientSASLAuth|enforce\.auth\.enabled)=true",
+    r"^(?:ZOO_ENABLE_(?:QUORUM_)?AUTH|ZOO_TLS_(?:CLIENT|QUORUM)_ENABLE|ZOOKEEPER_SSL_QUORUM)(?==(?:yes|true|1)$)"
+    r"|^ZOOKEEPER_SECURE_CLIENT_PORT(?==.)|(?:-Dzookeeper\.)?(?:secureClientPort=[0-9]+"
+    r"|(?:sessionRequireClientSASLAuth|enforce\.auth\.enabled|sslQuorum|quorum\.auth\.serverRequireSasl)=true)",
     re.IGNORECASE,
 )
 #: A variable with its value that Kubernetes sets for a service, whose name may begin with "zoo".
 _SERVICE_LINK: Final = re.compile(r"\w+_(?:SERVICE_(?:HOST|PORT)|PORT_[0-9]+_(?:TCP|UDP)|PORT=(?:tcp|udp)://)")
-_VARIABLE: Final = re.compile(r"ZOOKEEPER_(?:CLIENT_PORT|TICK_TIME|SERVER_ID|SERVERS)|ZOO_.*|ALLOW_ANONYMOUS_LOGIN")
+_VARIABLE: Final = re.compile(
+    r"ZOOKEEPER_(?:(?:SECURE_)?CLIENT_PORT|TICK_TIME|SERVER_ID|SERVERS)|ZOO_.*|ALLOW_ANONYMOUS_LOGIN"
+)
 _NODE_KEYS: Final = (CONNECT, "listeners", "advertised.listeners", "process.roles", VOTERS, BOOTSTRAP_SERVERS)
 #: An entry of the list of servers: `server.ID=HOST:PORT:PORT;CLIENT_PORT`, or `HOST:PORT:PORT::ID`, or less.
 _SERVER: Final = re.compile(

@@ -135,6 +135,13 @@ def test_what_could_split_or_merge_clusters_is_refused(read, variables, cure):
         ("ZOO_TLS_CLIENT_ENABLE", "True", "false", {"ZOO_MY_ID": "1"}),
         ("ZOOKEEPER_SECURE_CLIENT_PORT", "2182", "", {"ZOOKEEPER_TICK_TIME": "2000"}),
         ("KAFKA_OPTS", "-Dzookeeper.sessionRequireClientSASLAuth=true", "-Xmx1g", {"ZOOKEEPER_CLIENT_PORT": "2181"}),
+        ("ZOO_CFG_EXTRA", "sessionRequireClientSASLAuth=true", "enforce.auth.enabled=false", {"ZOO_MY_ID": "1"}),
+        ("ZOO_CFG_EXTRA", "secureClientPort=2281", "sslQuorum=false", {"ZOO_MY_ID": "1"}),
+        ("ZOO_CFG_EXTRA", "sslQuorum=true", "", {"ZOO_MY_ID": "1"}),
+        ("JVMFLAGS", "-Dzookeeper.quorum.auth.serverRequireSasl=true", "", {"ZOO_MY_ID": "1"}),
+        ("ZOO_ENABLE_QUORUM_AUTH", "yes", "no", {"ZOO_SERVER_ID": "1"}),
+        ("ZOO_TLS_QUORUM_ENABLE", "true", "false", {"ZOO_SERVER_ID": "1"}),
+        ("ZOOKEEPER_SSL_QUORUM", "true", "false", {"ZOOKEEPER_CLIENT_PORT": "2181"}),
         ("KAFKA_ZOOKEEPER_SET_ACL", "true", "false", CONNECT),
         ("KAFKA_CFG_ZOOKEEPER_SSL_CLIENT_ENABLE", "true", "false", CONNECT),
     ],
@@ -143,6 +150,11 @@ def test_a_protected_zookeeper_does_not_become_an_open_controller(read, variable
     with pytest.raises(ConfigError, match=f"no login and no TLS: remove ({variable}|{on}) "):
         read(others | {variable: on})
     assert config_of(read(others | {variable: off})).node_id == config_of(read(others)).node_id
+
+
+def test_a_zookeeper_with_only_a_secure_port_does_not_become_an_open_broker(read):
+    with pytest.raises(ConfigError, match="no login and no TLS"):
+        read({"ZOOKEEPER_SECURE_CLIENT_PORT": "2182"})
 
 
 def test_a_secured_broker_warns_that_its_controller_is_open(read):
