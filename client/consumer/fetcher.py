@@ -152,7 +152,10 @@ class _Partition:
 
 
 class Fetcher:
-    """Tracks the assigned partitions. Prefetched data is limited to fetch.max.bytes plus one response per broker."""
+    """Tracks the assigned partitions.
+
+    Prefetched data is limited to fetch.max.bytes plus one response per broker, and what paused partitions have kept.
+    """
 
     def __init__(self, settings: FetcherSettings) -> None:
         self._settings = settings
@@ -299,7 +302,9 @@ class Fetcher:
 
     def fetchable(self, now_ms: int) -> list[tuple[TopicPartition, int | None]]:
         """Return (partition, preferred replica or None for the leader) for each partition that can be fetched now."""
-        if sum(state.buffered_bytes for state in self._partitions.values()) >= self._settings.fetch_max_bytes:
+        # The application does not take the data of paused partitions, so that data must not keep the others waiting.
+        buffered_bytes = sum(state.buffered_bytes for state in self._partitions.values() if not state.paused)
+        if buffered_bytes >= self._settings.fetch_max_bytes:
             return []
         fetchable = []
         for partition, state in self._partitions.items():

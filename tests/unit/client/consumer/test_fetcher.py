@@ -481,3 +481,17 @@ def test_compressed_batches_are_decoded_only_as_far_as_the_budget_allows(codec, 
         assert len(records) <= 12
         assert sum(len(each) % 4 != 0 for each in offsets.values()) <= 3, "batches that are decoded and kept"
     assert list(offsets.values()) == [list(range(20))] * 20
+
+
+def test_the_prefetched_records_of_paused_partitions_do_not_stop_the_others() -> None:
+    made = fetcher(fetch_max=60)
+    made.assign([A, B])
+    made.seek(A, 0)
+    made.on_response(ask(made), answer(A, batch(0, "a")), 0)
+    made.seek(B, 0)
+    made.pause(A)
+    made.on_response(ask(made), answer(B, batch(0, "b")), 0)
+    assert values(made.take(10)) == [(0, "b")]
+    made.resume(A)
+    assert made.fetchable(0) == []
+    assert values(made.take(10)) == [(0, "a")]
