@@ -269,3 +269,19 @@ def test_an_exception_in_the_block_does_not_commit_the_record_in_hand() -> None:
             assert await consumer.position(A) == 1
 
     run(scenario)
+
+
+def test_pausing_does_not_commit_a_record_whose_processing_then_fails() -> None:
+    async def scenario(fake: FakeCluster) -> None:
+        with suppress(ZeroDivisionError):
+            async with Consumer(settings(fake)) as consumer:
+                consumer.assign([A])
+                async for record in consumer:
+                    if record.offset == 1:
+                        consumer.pause(A)
+                        raise ZeroDivisionError
+        async with Consumer(settings(fake)) as consumer:
+            consumer.assign([A])
+            assert await consumer.position(A) == 1
+
+    run(scenario)
