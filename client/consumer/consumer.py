@@ -29,6 +29,7 @@ from client.config import ConsumerConfig, Setting, consumer_config, merge_settin
 from client.consumer.decoder import RecordDecoder
 from client.consumer.fetch_loop import FetchLoop
 from client.consumer.fetcher import RESET_TARGETS, Fetcher, FetcherSettings
+from client.consumer.pending_commits import PendingCommit, PendingCommits
 from client.consumer.ready_records import ReadyRecords
 from client.consumer.record_reader import ConsumerRecord
 from client.consumer.subscription import (
@@ -111,6 +112,7 @@ class Consumer(Generic[KeyT, ValueT]):
         #: Serializes the application's callbacks, even if several tasks poll.
         self._callback_lock = asyncio.Lock()
         self._listening_task: asyncio.Task[Any] | None = None
+        self._commits = PendingCommits()
         self._commit_tasks: set[asyncio.Task[None]] = set()
         self._auto_commit_task: asyncio.Task[None] | None = None
         self._next_auto_commit_ms = 0
@@ -157,7 +159,7 @@ class Consumer(Generic[KeyT, ValueT]):
             if self._session is not None:
                 await self._leave_group(self._session, deadline)
             elif self._is_auto_commit_enabled:
-                await self._commit_ignoring_errors(self._consumed(), deadline)
+                await self._commit_ignoring_errors(self._commits.add(self._consumed()), deadline)
             if self._commit_tasks:
                 await asyncio.wait(self._commit_tasks, timeout=deadline.remaining_ms() / 1000)
         finally:
@@ -400,7 +402,8 @@ class Consumer(Generic[KeyT, ValueT]):
 
         Raises KafkaError, for example if the partitions were reassigned. Their new owner then reads the records again.
         """
-        await self._commit(self._to_commit(offsets), self._cluster.deadline(timeout_ms))
+        deadline = self._cluster.deadline(timeout_ms)
+        await self._commit(self._commits.add(self._to_commit(offsets)), deadline)
 
     def consumed(self) -> dict[TopicPartition, OffsetAndMetadata]:
         """Return the offset after the last returned record of each partition, which `commit` commits by default.
@@ -413,11 +416,12 @@ class Consumer(Generic[KeyT, ValueT]):
         """Run `commit` in the background. The outcome is reported to `callback`. Without one, a failure is logged."""
         check_callback("callback", callback)
         requested = self._to_commit(offsets)
+        pending = self._commits.add(requested)
 
         async def commit() -> None:
             error: KafkaError | None = None
             try:
-                await self._commit(requested, self._cluster.deadline())
+                await self._commit(pending, self._cluster.deadline())
             except KafkaError as commit_error:
                 error = commit_error
             if callback is not None:
@@ -533,7 +537,8 @@ class Consumer(Generic[KeyT, ValueT]):
                 consumed = self._consumed()
                 if consumed:
                     deadline = self._cluster.deadline(self._config.request_timeout_ms)
-                    self._auto_commit_task = self._spawn(self._commit_ignoring_errors(consumed, deadline))
+                    pending = self._commits.add(consumed)
+                    self._auto_commit_task = self._spawn(self._commit_ignoring_errors(pending, deadline))
 
     async def _run_callback(self, session: GroupSession, callback: Callback) -> None:
         partitions = sorted(callback.partitions)
@@ -545,7 +550,7 @@ class Consumer(Generic[KeyT, ValueT]):
                 case Revoked():
                     if self._is_auto_commit_enabled:
                         deadline = self._cluster.deadline(self._config.request_timeout_ms)
-                        await self._commit_ignoring_errors(self._consumed(), deadline)
+                        await self._commit_ignoring_errors(self._commits.add(self._consumed()), deadline)
                     await self._call_listener(self._listener.on_partitions_revoked, partitions)
                 case Lost():
                     self._cluster.problems.warn(
@@ -582,7 +587,7 @@ class Consumer(Generic[KeyT, ValueT]):
                 owned = session.membership.owned
                 await session.stop()
                 if self._is_auto_commit_enabled:
-                    await self._commit_ignoring_errors(self._consumed(), deadline)
+                    await self._commit_ignoring_errors(self._commits.add(self._consumed()), deadline)
                 if owned:
                     is_lost = isinstance(session.membership.next_callback(), Lost)
                     callback = self._listener.on_partitions_lost if is_lost else self._listener.on_partitions_revoked
@@ -619,7 +624,7 @@ class Consumer(Generic[KeyT, ValueT]):
         self._ready.in_hand = ()
         return self._consumed()
 
-    async def _commit(self, offsets: Mapping[TopicPartition, OffsetAndMetadata], deadline: Deadline) -> None:
+    async def _commit(self, offsets: PendingCommit, deadline: Deadline) -> None:
         coordinator = self._require_coordinator()
         session = self._session
         if session is None:
@@ -627,9 +632,7 @@ class Consumer(Generic[KeyT, ValueT]):
         else:
             await coordinator.commit(lambda: session.membership.identity, offsets, deadline, session.on_commit_rejected)
 
-    async def _commit_ignoring_errors(
-        self, offsets: Mapping[TopicPartition, OffsetAndMetadata], deadline: Deadline
-    ) -> None:
+    async def _commit_ignoring_errors(self, offsets: PendingCommit, deadline: Deadline) -> None:
         """Commit, and only log an error."""
         try:
             await self._commit(offsets, deadline)

@@ -285,3 +285,43 @@ def test_pausing_does_not_commit_a_record_whose_processing_then_fails() -> None:
             assert await consumer.position(A) == 1
 
     run(scenario)
+
+
+@pytest.mark.parametrize("offsets", [(1, 2), (2, 1)], ids=["forwards", "after a seek back"])
+@pytest.mark.parametrize("is_retried", [False, True])
+def test_an_earlier_commit_does_not_overwrite_a_later_one(offsets, is_retried) -> None:
+    async def scenario(fake: FakeCluster) -> None:
+        async with Consumer(settings(fake, enable_auto_commit=False)) as consumer:
+            await consumer.commit({A: 0})
+            reported, is_refused, may_retry = asyncio.Future(), asyncio.Event(), asyncio.Event()
+            if is_retried:
+
+                async def back_off(_delay_ms) -> None:
+                    is_refused.set()
+                    await may_retry.wait()
+
+                consumer._cluster.clock.sleep_ms = back_off
+                fake.script(OFFSET_COMMIT, InjectedFault.CLOSE)
+            consumer.commit_async({A: offsets[0], B: 3}, lambda _, error: reported.set_result(error))
+            if is_retried:
+                await is_refused.wait()
+            await consumer.commit({A: offsets[1]})
+            may_retry.set()
+            assert await reported is None
+            assert await consumer.committed([A, B]) == {A: OffsetAndMetadata(offsets[1]), B: OffsetAndMetadata(3)}
+
+    run(scenario)
+
+
+def test_an_automatic_commit_does_not_overwrite_a_later_manual_one() -> None:
+    async def scenario(fake: FakeCluster) -> None:
+        async with Consumer(settings(fake, auto_commit_interval_ms=0)) as consumer:
+            consumer.assign([A])
+            await consumer.poll(5000, max_records=1)
+            await asyncio.gather(*consumer._commit_tasks)
+            await consumer.poll(5000, max_records=1)
+            await consumer.commit()
+            await asyncio.gather(*consumer._commit_tasks)
+            assert (await consumer.committed([A]))[A].offset == 2
+
+    run(scenario)
