@@ -425,6 +425,13 @@ class Accumulator:
         """Use this producer id and epoch for new batches, starting at sequence 0 in every partition."""
         self._producer = producer
 
+    def forget_producer_id(self) -> None:
+        """Wait for a new producer id, with which all sequence numbers restart, also those of batches to retry."""
+        if self._settings.idempotent and not self._settings.transactional:
+            self._producer = None
+            for state in self._partitions.values():
+                state.must_renumber = True
+
     def _deadline_ms(self, batch: Batch) -> int:
         return batch.created_ms + self._settings.delivery_timeout_ms
 

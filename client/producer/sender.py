@@ -82,6 +82,7 @@ class Sender:
         self._connecting: dict[int, asyncio.Task[None]] = {}
         self._not_before_ms: dict[int, int] = {}
         self._producer_id_task: asyncio.Task[None] | None = None
+        self._cluster_id: str | None = None
         self._wake = asyncio.Event()
         self._batches_since_pass = 0
         self._task: asyncio.Task[None] | None = None
@@ -299,7 +300,15 @@ class Sender:
     def wake(self) -> None:
         self._wake.set()
 
+    def _check_cluster_id(self) -> None:
+        """A new cluster gives the same producer id to another producer, whose batches ours would seem to repeat."""
+        previous = self._cluster_id
+        self._cluster_id = self._cluster.metadata.cluster_id or previous
+        if previous not in (None, self._cluster_id):
+            self._accumulator.forget_producer_id()
+
     def _send_ready(self, now_ms: int) -> None:
+        self._check_cluster_id()
         if self._accumulator.needs_producer_id:
             self._request_producer_id()
             return

@@ -511,3 +511,27 @@ def test_an_idle_topic_is_kept_while_the_cluster_is_down_so_that_send_still_buff
         assert values(fake) == [b"before", b"meanwhile"]
 
     run(scenario, brokers=1, clock=clock, metadata_max_idle_ms=5000, max_block_ms=100, delivery_timeout_ms=10**9)
+
+
+@pytest.mark.parametrize("has_rival", [True, False])
+def test_a_producer_id_is_not_used_in_a_cluster_that_was_created_again(has_rival) -> None:
+    """The new cluster gives out the same ids, so its leaders would take records for another producer's duplicates."""
+
+    async def scenario(fake: FakeCluster, producer: Producer) -> None:
+        first_id, expected = fake.next_producer_id, []
+        fake.add_topic("orders")
+        await producer.send_and_wait("orders", b"old")
+        await fake.brokers[1].stop()
+        fake.cluster_id, fake.next_producer_id = "created again", first_id
+        fake.add_topic("orders")
+        await fake.brokers[1].start()
+        if has_rival:
+            expected = [b"a", b"b"]
+            async with Producer(bootstrap_servers=fake.bootstrap_servers) as rival:
+                for value in expected:
+                    await rival.send_and_wait("orders", value)
+        for value in (b"1", b"2"):
+            await producer.send_and_wait("orders", value)
+        assert values(fake) == [*expected, b"1", b"2"]
+
+    run(scenario, brokers=1)
