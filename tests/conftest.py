@@ -1,10 +1,12 @@
 """Settings for all tests: Hypothesis has no deadlines and generates the same examples in every run.
 
-`make fuzz` generates new examples.
+`make fuzz` generates new examples. BLUMFELD_TEST_HALF=1 runs every test with half of its parameter sets, and 2 the rest.
 """
 
 import faulthandler
 import gc
+import os
+from collections import Counter
 
 import pytest
 from _pytest.faulthandler import fault_handler_stderr_fd_key, get_timeout_config_value
@@ -34,6 +36,20 @@ def pytest_collection():
     finally:
         gc.freeze()
         gc.enable()
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(config, items):
+    if not (half := os.environ.get("BLUMFELD_TEST_HALF")):
+        return
+    halves, seen = {"1": [], "2": []}, Counter()
+    for item in items:
+        function = item.nodeid.partition("[")[0]
+        # Taking every other case would always leave out the same value of a parameter that has two.
+        halves["2" if seen[function].bit_count() % 2 else "1"].append(item)
+        seen[function] += 1
+    items[:] = halves.pop(half)
+    config.hook.pytest_deselected(items=halves.popitem()[1])
 
 
 @pytest.hookimpl(tryfirst=True)
