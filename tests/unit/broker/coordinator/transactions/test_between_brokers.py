@@ -52,7 +52,7 @@ class Brokers:
 
     def __init__(self):
         self.image, self.clock = image(), ManualClock()
-        self.in_flight, self.completed = [], []
+        self.in_flight, self.completed, self.refusal = [], [], None
         parts = {"peers": self, "images": self, "clock": self.clock, "spawner": LoopSpawner()}
         self.markers, self.verifier = MarkerSender(broker_id=1, **parts), CoordinatorTxnVerifier(**parts)
         self.markers.coordinator = self
@@ -64,6 +64,9 @@ class Brokers:
         return await response
 
     def submit(self, key, event, waiter):
+        if self.refusal is not None:
+            waiter.fail(self.refusal)
+            return
         event(SimpleNamespace(complete=lambda _, decided, waiter: self.completed.append((key, decided, waiter))), 0)
 
     async def settle(self, elapsed_ms=0):
@@ -134,10 +137,36 @@ async def test_markers_are_repeated_until_all_are_written_and_only_then_the_tran
     assert await brokers.respond_to_markers() == {2: [A1]}
     ((key, decided, waiter),) = brokers.completed
     assert (key, decided) == ("copier", DECIDED)
-    waiter.fail(ErrorCode.REQUEST_TIMED_OUT)
-    await brokers.settle(1000)
-    brokers.completed[1][2].respond(None)
+    waiter.respond(None)
     assert not brokers.markers._pending
+
+
+@on_loop
+async def test_a_refused_completion_is_repeated():
+    brokers = Brokers()
+    brokers.refusal = ErrorCode.COORDINATOR_NOT_AVAILABLE
+    brokers.markers.respond(DECIDED)
+    await brokers.respond_to_markers()
+    await brokers.settle(1000)
+    assert not brokers.completed
+    brokers.refusal = None
+    await brokers.settle(1000)
+    assert (len(brokers.completed), brokers.in_flight) == (1, [])
+
+
+@on_loop
+async def test_a_completion_that_timed_out_does_not_complete_the_next_transaction():
+    """Before version 2 a producer keeps its epoch, so its next decision can equal the last one."""
+    brokers, decided = Brokers(), DECIDED._replace(version=0)
+    brokers.markers.respond(decided)
+    await brokers.respond_to_markers()
+    ((_, _, waiter),) = brokers.completed
+    waiter.fail(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+    brokers.markers.respond(decided)
+    await brokers.settle(1000)
+    assert len(brokers.completed) == 1
+    assert await brokers.respond_to_markers() == {2: [A0, A1], 3: [B0]}
+    assert len(brokers.completed) == 2
 
 
 @on_loop
