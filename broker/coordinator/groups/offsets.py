@@ -108,15 +108,20 @@ class OffsetStore:
         groups: dict[str, None] = {}
         for ref, offset in self._pending.end(producer, committed=committed):
             groups[ref.group_id] = None
+            # The pending offsets that remain were written later, and can still take effect.
             if offset is None:
-                self.remove(ref)
+                self._remove_committed(ref)
             else:
-                self.put(ref, offset)
+                self._put_committed(ref, offset)
         return list(groups)
 
     def put(self, ref: OffsetRef, committed: CommittedOffset) -> None:
+        """Store an offset that is newer than all pending ones."""
         if self._pending:
             self._pending.supersede(ref)
+        self._put_committed(ref, committed)
+
+    def _put_committed(self, ref: OffsetRef, committed: CommittedOffset) -> None:
         # Intern the names, as every commit repeats the same few.
         group_id, topic = intern(ref.group_id), intern(ref.topic)
         topics = self._groups.setdefault(group_id, {})
@@ -132,9 +137,12 @@ class OffsetStore:
         return self.of_group(ref.group_id).get(ref.topic, {}).get(ref.partition)
 
     def remove(self, ref: OffsetRef) -> None:
-        """Remove an offset if it exists."""
+        """Remove an offset if it exists, and its pending ones."""
         if self._pending:
             self._pending.supersede(ref)
+        self._remove_committed(ref)
+
+    def _remove_committed(self, ref: OffsetRef) -> None:
         topics = self._groups.get(ref.group_id, {})
         partitions = topics.get(ref.topic, {})
         if partitions.pop(ref.partition, None) is None:

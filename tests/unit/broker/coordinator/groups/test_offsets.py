@@ -222,6 +222,23 @@ def test_a_later_commit_outlives_the_end_of_a_transaction():
     assert rig.fetch("readers", 0) == [(5, "")]
 
 
+@pytest.mark.parametrize("first_ends_first", [True, False])
+@pytest.mark.parametrize("second_commits", [True, False])
+def test_of_two_open_transactions_the_later_committed_offset_wins(first_ends_first, second_commits):
+    """With a pool of producers, the next transaction can send its offset before the previous marker has arrived."""
+    rig, second = OffsetsRig(), Producer(8, 0)
+    rig.commit_in_transaction("readers", 10)
+    rig.commit_in_transaction("readers", 20, producer=second)
+    if first_ends_first:
+        rig.end_transaction(committed=True)
+        assert rig.fetch("readers", 0) == [(10, "")]
+        assert rig.fetch_stable("readers", 0) == [ErrorCode.UNSTABLE_OFFSET_COMMIT]
+    rig.end_transaction(committed=second_commits, producer=second)
+    if not first_ends_first:
+        rig.end_transaction(committed=True)
+    assert rig.fetch_stable("readers", 0) == [20 if second_commits else 10]
+
+
 def test_pending_transactional_offsets_are_deleted_with_their_group():
     rig = OffsetsRig()
     rig.commit("readers", 5, partition=1)
