@@ -1,5 +1,6 @@
 """The coordinator runtime: loading, writing, waiting for the high watermark, and failures."""
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -18,7 +19,7 @@ from cluster.wire.messages.groups import (
     ListGroupsRequest,
     SyncGroupRequest,
 )
-from tests.unit.broker.api.rig import WALL_MS, cluster_image, partition_image, turn
+from tests.unit.broker.api.rig import WALL_MS, cluster_image, partition_image, topic_id, turn
 from tests.unit.broker.coordinator.runtime_rig import (
     COMMIT_TIMEOUT_MS,
     OFFSETS,
@@ -317,6 +318,35 @@ async def test_offsets_of_a_deleted_topic_are_removed_once_the_log_is_writable(t
     await rig.pass_time(1000)
     assert batches(rig) == 2
     assert offset_of(rig.ask(fetch_of(), 7)) == -1
+
+
+@on_loop
+async def test_a_topic_that_is_created_again_before_the_shard_serves_has_no_offsets(tmp_path: Path) -> None:
+    """Full disks move the leadership and refuse writes, and deleting a topic is a way to free them."""
+    rig = await Rig(tmp_path, replicas=(1,)).start()
+    rig.ask(commit_of(5), 7)
+    rig.replicas.refusal = ErrorCode.KAFKA_STORAGE_ERROR
+    rig.lead(epoch=6)
+    await rig.loaded()
+    rig.show(cluster_image({OFFSETS: rig.topics[OFFSETS]}))
+    rig.show(cluster_image(rig.topics))
+    rig.replicas.refusal = None
+    await rig.pass_time(1000)
+    assert offset_of(rig.ask(fetch_of(), 7)) == -1
+
+
+@on_loop
+async def test_a_deletion_in_the_image_that_brings_the_leadership_removes_no_offset(tmp_path: Path) -> None:
+    """The previous coordinator may have known the new topic, and stored offsets for it."""
+    rig = await Rig(tmp_path, replicas=(1,)).start()
+    rig.ask(commit_of(5), 7)
+    rig.topics[OFFSETS] = [replace(rig.topics[OFFSETS][0], leader_epoch=7)]
+    image, new_id = cluster_image(rig.topics), topic_id("other orders")
+    topics = {each.topic_id: each for each in (image.topic(OFFSETS), replace(image.topic("orders"), topic_id=new_id))}
+    rig.show(replace(image, topics=topics, topic_ids={**image.topic_ids, "orders": new_id}))
+    await rig.loaded()
+    await rig.pass_time(1000)
+    assert offset_of(rig.ask(fetch_of(), 7)) == 5
 
 
 @on_loop
