@@ -1,9 +1,9 @@
 """The rules by which compaction rewrites one batch.
 
-The latest record of each key is kept. A tombstone is kept until its delete horizon, which the first compaction that
-sees it sets. Aborted records are removed. A marker is removed some time after the last batch of its transaction. A
-batch without remaining records is removed unless it is its producer's last, because some clients stall at an empty
-batch. No I/O; works in steps so that the caller can pause. Source: KIP-98, KIP-534.
+The latest record of each key is kept. A tombstone is kept until its delete horizon, which the compaction that
+removes the key's older values sets. Aborted records are removed. A marker is removed some time after the last batch of
+its transaction. A batch without remaining records is removed unless it is its producer's last, because some clients
+stall at an empty batch. No I/O; works in steps so that the caller can pause. Source: KIP-98, KIP-534.
 """
 
 from collections.abc import Generator, Mapping, Sequence
@@ -65,8 +65,9 @@ class Rewriter:
         self._producers = producers
         self._now_ms = time.earliest_ms
         self._delete_horizon = min(time.latest_ms + delete_retention_ms, _HORIZON_MAX)
-        # The keys of later tombstones are not in the map, so their older values would stay.
-        self._purge_limit = min(purge_limit, latest[0].end_offset)
+        #: Later tombstones are not in the map, or are behind an open transaction, so their older values stay.
+        self._clean_end_offset = latest[0].end_offset
+        self._purge_limit = min(purge_limit, self._clean_end_offset)
         #: The earliest delete horizon of the batches that remain.
         self.next_purge_ms = LONG_MAX
         #: The offset after the last batch that may have lost a tombstone or was a marker, or 0.
@@ -81,7 +82,7 @@ class Rewriter:
 
     def stop_purging(self) -> None:
         """Keep all further tombstones and markers, because earlier records that they cancel stay in the log."""
-        self._purge_limit = 0
+        self._purge_limit = self._clean_end_offset = 0
 
     def rewrite(self, data: Buffer, header: BatchHeader, *, is_last: bool) -> Rewritten:
         """Return what remains of the verified batch `data`, which is `data` itself if nothing changes.
@@ -157,8 +158,9 @@ class Rewriter:
             return data
         if not kept.record_count:
             return None
-        # A tombstone behind an open transaction has not removed the older values of its key yet.
-        starts_horizon = kept.has_tombstones and not header.has_delete_horizon and not section
+        # A consumer that has read an older value must have delete.retention.ms to reach the tombstone.
+        is_clean = header.next_offset <= self._clean_end_offset
+        starts_horizon = kept.has_tombstones and not header.has_delete_horizon and is_clean
         horizon = self._delete_horizon if starts_horizon else _NO_HORIZON
         if kept.record_count == header.record_count and horizon == _NO_HORIZON:
             return data

@@ -68,3 +68,17 @@ def test_a_tombstone_stays_while_a_segment_that_does_not_fit_has_its_value(tmp_p
     for now_ms in (NOW, NOW + 5000):
         compact(log, now_ms, 500)
     assert (b"deleted" in final_state(log), log.clean_end_offset) == (False, 0)
+
+
+def test_the_delete_horizon_of_a_tombstone_begins_only_once_its_value_is_gone(tmp_path):
+    """A consumer that has just read the value must still find the tombstone."""
+    log = Broker(tmp_path, config(segment_bytes=10**6)).log
+    log.append_as_leader(keyed((b"large", bytes(1000)), (b"deleted", b"value")), 0, NOW)
+    log.roll()
+    log.append_as_leader(keyed((b"deleted", None)), 0, NOW)
+    log.append_as_leader(keyed((b"last", b"value")), 0, NOW)
+    log.roll()
+    log.on_high_watermark(log.log_end_offset)
+    compact(log, NOW, 500)
+    compact(log, NOW + 5000, 10**6)
+    assert [each.value for each in visible_records(log) if each.key == b"deleted"] == [None]
