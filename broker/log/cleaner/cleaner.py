@@ -58,6 +58,8 @@ def part_with_open_transactions(log: PartitionLog, time: AgreedTime) -> DirtyPar
 
 
 def _find_part(log: PartitionLog, time: AgreedTime, stable_offset: int, *, within_segments: bool) -> DirtyPart | None:
+    if stable_offset <= log.log_start_offset:
+        return None
     start_offset = log.clean_end_offset
     return find_dirty_part(
         [info for _, info in _sealed_segments(log, time)],
@@ -213,6 +215,8 @@ class CompactionPass:
                 if header.last_offset < start_offset:
                     continue
                 if latest.full or header.next_offset > self._dirty.end_offset:
+                    # A gap before this batch would otherwise stay dirty.
+                    latest.end_offset = max(latest.end_offset, min(header.base_offset, self._dirty.end_offset))
                     return
                 while len(self._latest) <= self._dirty.section_of(header.base_offset):
                     self._latest.append(latest := latest.following())

@@ -82,3 +82,41 @@ def test_the_delete_horizon_of_a_tombstone_begins_only_once_its_value_is_gone(tm
     compact(log, NOW, 500)
     compact(log, NOW + 5000, 10**6)
     assert [each.value for each in visible_records(log) if each.key == b"deleted"] == [None]
+
+
+def begin(log, producer_id, *pairs):
+    batch = keyed(*pairs, producer_id=producer_id, sequence=0, transactional=True)
+    log.append_as_leader(batch, 0, NOW, transaction_verified=True)
+
+
+def assert_one_pass_is_enough(log):
+    """Otherwise the log is written anew every second, and no log with fewer dirty bytes gets its turn."""
+    compact(log, NOW, 10**6)
+    assert dirty_part_of(log, time=at(NOW), high_watermark=log.high_watermark, within_segments=True) is None
+
+
+def test_a_pass_ends_at_the_last_stable_offset_also_after_a_gap(tmp_path):
+    log = Broker(tmp_path, config(segment_bytes=10**6)).log
+    begin(log, 1, (b"a", b"aborted"))
+    log.append_as_leader(keyed((b"a", b"aborted"), producer_id=1, sequence=1, transactional=True), 0, NOW)
+    begin(log, 2, (b"b", b"open"))
+    log.append_as_leader(keyed((b"a", b"aborted"), producer_id=1, sequence=2, transactional=True), 0, NOW)
+    log.append_as_leader(marker(1, ControlType.ABORT), 0, NOW, origin=AppendOrigin.COORDINATOR)
+    log.roll()
+    log.on_high_watermark(log.log_end_offset)
+    compact(log, NOW, 10**6)
+    # As after a repair, or in a log that was fetched from a compacted one.
+    log.set_clean_end(0)
+    assert_one_pass_is_enough(log)
+
+
+@pytest.mark.parametrize("batches_before", [0, 1])
+def test_a_log_that_starts_inside_a_batch_of_an_open_transaction_has_no_stable_part(tmp_path, batches_before):
+    log = Broker(tmp_path, config(segment_bytes=10**6)).log
+    for _ in range(batches_before):
+        log.append_as_leader(keyed((b"a", b"deleted")), 0, NOW)
+    begin(log, 1, (b"b", b"deleted"), (b"c", b"open"))
+    log.roll()
+    log.on_high_watermark(log.log_end_offset)
+    log.increment_log_start_offset(batches_before + 1)
+    assert_one_pass_is_enough(log)
