@@ -81,7 +81,9 @@ def find_dirty_part(
             clean_bytes += segment.size
             overdue = overdue or segment.ends_in_empty_batch
             continue
-        is_young = config.min_compaction_lag_ms > 0 and segment.max_timestamp > now_ms - config.min_compaction_lag_ms
+        has_unknown_age = segment.size > 0 and segment.max_timestamp == NO_TIMESTAMP
+        lag_ms = config.min_compaction_lag_ms
+        is_young = lag_ms > 0 and (has_unknown_age or segment.max_timestamp > now_ms - lag_ms)
         has_stable_part = within_segments and max(segment.base_offset, start_offset) < stable_offset
         if is_young or (segment.next_offset > stable_offset and not has_stable_part):
             break

@@ -300,6 +300,18 @@ def test_nothing_above_an_open_transaction_is_touched(broker: Broker) -> None:
     assert offsets(broker) == [0, 1, 2]
 
 
+def test_the_min_compaction_lag_of_records_without_timestamps_counts_from_their_arrival(broker: Broker) -> None:
+    broker.set_config(config(min_compaction_lag_ms=1000))
+    broker.log.append_as_leader(keyed((b"a", b"1"), (b"a", b"2"), timestamp=batch.NO_TIMESTAMP), 0, NOW)
+    broker.log.roll()
+    assert clean(broker.log) is None
+    broker.log.note_arrivals()
+    assert clean(broker.log) is None
+    broker.directory.catalog.running_ms = lambda: 1000
+    clean(broker.log)
+    assert offsets(broker) == [1]
+
+
 def test_records_younger_than_the_min_compaction_lag_are_not_cleaned(broker: Broker) -> None:
     """KIP-58."""
     broker.set_config(config(min_compaction_lag_ms=1000))
