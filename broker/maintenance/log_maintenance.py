@@ -13,6 +13,7 @@ from typing import Any
 from broker.agreement.witnesses import Witnesses
 from broker.clocks import AgreedTime
 from broker.log import names
+from broker.log.config import LONG_MAX
 from broker.log.log_dir import VANISHED, LogDir
 from broker.log.partition_log import PartitionLog
 from broker.log.reserve import DiskReserve, lacks_inodes
@@ -238,6 +239,23 @@ class LogMaintenance:
                     )
                     await self._reporting_errors(reclaim)
                 await pacer.step()
+            full = self._replicas.full_disks.brokers
+            for partition in self._replicas.leaders() if full else ():
+                if partition.image is not None and not full.isdisjoint(partition.image.replicas):
+                    try:
+                        self._expire_for_full_replica(partition)
+                    except OSError as error:
+                        self._replicas.on_storage_error(error)
+                    await pacer.step()
+
+    def _expire_for_full_replica(self, partition: Partition) -> None:
+        """Only the leader applies retention, so it does that as if the full disk of a follower were its own."""
+        each, tiers, time = partition.log, partition.tiers, self._witnesses.time_for(partition.image)
+        if time is None or each.closed or not each.config.deletes or tiers.remote is not None or tiers.is_in_snapshot:
+            return
+        if not self.has_no_inodes and rolling.takes_needed_space(each, LONG_MAX, is_short=True, is_full=False):
+            each.roll()
+        partition.apply_retention(time, within_segments=True, is_disk_full=True)
 
     def _roll_for_space(self, free_bytes: int) -> None:
         is_short, is_full = self.is_short_of_space, self._replicas.is_disk_full

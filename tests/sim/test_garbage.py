@@ -67,6 +67,28 @@ def test_the_size_limit_applies_inside_the_active_segment():
     roomy_disks().run(story)
 
 
+@pytest.mark.parametrize(
+    ("full", "policy"),
+    [(2, {"retention_bytes": MIB // 2}), (2, {"retention_ms": 10_000}), (1, {"retention_ms": 10_000})],
+    ids=["size", "uncommitted tail", "writes go on"],
+)
+def test_a_leader_with_space_applies_retention_for_its_full_followers(full, policy):
+    async def story(site):
+        await create(site, **policy)
+        await write(site, range(160))
+        leader = site.image.topic(KEY.topic).partitions[0].leader
+        followers = [machine for node, machine in site.world.machines.items() if node != leader]
+        await fill_with_other_files(site, followers[:full])
+        async with site.client(Producer, acks=1, enable_idempotence=False) as producer:
+            for _ in range(8):
+                await asyncio.sleep(2)
+                await producer.send_and_wait(KEY.topic, b"late", key=b"late")
+        assert not any(each.is_disk_full for each in site.image.brokers.values())
+        assert b"late" in await latest_values(site)
+
+    roomy_disks().run(story)
+
+
 @pytest.mark.parametrize("way", ["topic delete", "retention"])
 def test_no_segment_that_is_set_aside_keeps_a_disk_full(way):
     """Twice the reserve is more space than such segments leave free."""

@@ -36,7 +36,7 @@ class Expired:
     time: AgreedTime
     state: PartitionImage
     broker_id: int
-    #: On a full disk, retention.bytes also applies to a part of a segment.
+    #: If a replica's disk is full, retention.bytes also applies to a part of a segment.
     is_disk_full: bool = False
 
     def start_offset(self, log: PartitionLog, limit_offset: int) -> int:
