@@ -1,6 +1,6 @@
 """Settings for all tests: Hypothesis has no deadlines and generates the same examples in every run.
 
-`make fuzz` generates new examples. BLUMFELD_TEST_HALF=1 runs every test with half of its parameter sets, and 2 the rest.
+`make fuzz` generates new examples. BLUMFELD_TEST_HALF=1 selects half of the parameter sets of every test; 2 the rest.
 """
 
 import faulthandler
