@@ -241,7 +241,7 @@ class LogMaintenance:
                 await pacer.step()
             full = self._replicas.full_disks.brokers
             for partition in self._replicas.leaders() if full else ():
-                if partition.image is not None and not full.isdisjoint(partition.image.replicas):
+                if _has_records_on(partition, full):
                     try:
                         self._expire_for_full_replica(partition)
                     except OSError as error:
@@ -318,6 +318,12 @@ class LogMaintenance:
             await work
         except OSError as error:
             self._replicas.on_storage_error(error)
+
+
+def _has_records_on(partition: Partition, brokers: frozenset[int]) -> bool:
+    """Return whether a follower on one of `brokers` has records that its leader has not deleted."""
+    followers = partition.leading().role.followers
+    return any(followers[each].end_offset > partition.log.log_start_offset for each in followers.keys() & brokers)
 
 
 def _apply_retention(partition: Partition, time: AgreedTime | None) -> None:

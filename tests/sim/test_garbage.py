@@ -89,6 +89,23 @@ def test_a_leader_with_space_applies_retention_for_its_full_followers(full, poli
     roomy_disks().run(story)
 
 
+def test_retention_is_as_usual_once_a_full_follower_has_no_records_to_free():
+    async def story(site):
+        await create(site, retention_bytes=MIB // 8)
+        await write(site, range(2))
+        follower = site.image.topic(KEY.topic).partitions[0].replicas[-1]
+        await fill_with_other_files(site, [site.world.machines[follower]])
+        for keys in (range(2, 10), range(10, 20)):
+            await write(site, keys)
+            await asyncio.sleep(3)
+        assert site.image.brokers[follower].is_disk_full
+        kept = await latest_values(site)
+        assert b"1" not in kept
+        assert {b"%d" % each for each in range(10, 20)} <= kept.keys()
+
+    roomy_disks().run(story)
+
+
 @pytest.mark.parametrize("way", ["topic delete", "retention"])
 def test_no_segment_that_is_set_aside_keeps_a_disk_full(way):
     """Twice the reserve is more space than such segments leave free."""
