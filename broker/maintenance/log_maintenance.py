@@ -239,23 +239,25 @@ class LogMaintenance:
                     )
                     await self._reporting_errors(reclaim)
                 await pacer.step()
-            full = self._replicas.full_disks.brokers
+            full, rolls = self._replicas.full_disks.brokers, 0
             for partition in self._replicas.leaders() if full else ():
                 if _has_records_on(partition, full):
                     try:
-                        self._expire_for_full_replica(partition)
+                        rolls += self._expire_for_full_replica(partition, may_roll=rolls < ROLLS_MAX)
                     except OSError as error:
                         self._replicas.on_storage_error(error)
                     await pacer.step()
 
-    def _expire_for_full_replica(self, partition: Partition) -> None:
-        """Only the leader applies retention, so it does that as if the full disk of a follower were its own."""
+    def _expire_for_full_replica(self, partition: Partition, *, may_roll: bool) -> bool:
+        """Apply retention as if the full disk of a follower were the leader's. Return whether the log was rolled."""
         each, tiers, time = partition.log, partition.tiers, self._witnesses.time_for(partition.image)
         if time is None or each.closed or not each.config.deletes or tiers.remote is not None or tiers.is_in_snapshot:
-            return
-        if not self.has_no_inodes and rolling.takes_needed_space(each, LONG_MAX, is_short=True, is_full=False):
+            return False
+        is_due = may_roll and rolling.takes_needed_space(each, LONG_MAX, is_short=True, is_full=False)
+        if rolls := is_due and not self.has_no_inodes:
             each.roll()
         partition.apply_retention(time, within_segments=True, is_disk_full=True)
+        return rolls
 
     def _roll_for_space(self, free_bytes: int) -> None:
         is_short, is_full = self.is_short_of_space, self._replicas.is_disk_full

@@ -3,9 +3,11 @@
 import asyncio
 import errno
 import random
+from itertools import pairwise
 
 import pytest
 
+from broker.maintenance import log_maintenance
 from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceType
 from client.admin.health import check_health
 from client.consumer.consumer import Consumer
@@ -102,6 +104,27 @@ def test_retention_is_as_usual_once_a_full_follower_has_no_records_to_free():
         kept = await latest_values(site)
         assert b"1" not in kept
         assert {b"%d" % each for each in range(10, 20)} <= kept.keys()
+
+    roomy_disks().run(story)
+
+
+def test_a_leader_rolls_few_logs_at_a_time_for_a_full_follower(monkeypatch):
+    """Each roll holds files open until the next sync."""
+    monkeypatch.setattr(log_maintenance, "ROLLS_MAX", 1)
+
+    async def story(site):
+        await site.admin.create_topic(NewTopic(name=KEY.topic, partitions=9, replication_factor=3))
+        async with site.client(Producer) as producer:
+            for number in range(9):
+                await producer.send(KEY.topic, 2 * VALUE, partition=number)
+        await fill_with_other_files(site, [site.world.machines[3]])
+        replicas = site.world.machines[1].running["broker"].server._replicas
+        rolled = [0]
+        for _ in range(16):
+            await asyncio.sleep(0.5)
+            rolled.append(sum(len(each.log.segments) - 1 for each in replicas.leaders()))
+        assert rolled[-1] == len(list(replicas.leaders())) >= 3
+        assert max(after - before for before, after in pairwise(rolled)) == 1
 
     roomy_disks().run(story)
 
