@@ -192,7 +192,7 @@ class Consumer(Generic[KeyT, ValueT]):
     def group_metadata(self) -> Identity:
         """This consumer's group identity, for committing its offsets in a transaction (KIP-447)."""
         if self._session is not None:
-            return self._session.membership.identity
+            return self._session.last_identity
         return Identity(self._config.group_id)
 
     def assign(self, partitions: Iterable[TopicPartition]) -> None:

@@ -43,6 +43,9 @@ class GroupSession:
         self._clock = cluster.clock
         self._coordinator = coordinator
         self.membership = membership
+        #: The identity for transactions, which outlasts a lost membership so that the coordinator refuses it. Without
+        #: a generation, it would accept the offsets as those of a client outside the group (KIP-447).
+        self.last_identity = membership.identity
         self._rebalance_timeout_ms = rebalance_timeout_ms
         self._exclude_internal = exclude_internal
         self._notify = notify
@@ -184,6 +187,8 @@ class GroupSession:
                 response = ClientError(ErrorCode.COORDINATOR_NOT_AVAILABLE, error.message)
         if self.membership.on_response(response, self._clock.now_ms()):
             self._coordinator.invalidate()
+        if self.membership.identity.generation >= 0:
+            self.last_identity = self.membership.identity
         self._track_topics()
         if self.membership.next_callback() is not None or self.membership.error is not None:
             self._notify()
