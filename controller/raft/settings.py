@@ -22,7 +22,8 @@ class RaftSettings:
     #: Whether this voter's file forbids unclean elections by default. That is announced too.
     refuses_unclean_elections: bool = False
 
-    append_entries_period_ms: int = 100
+    #: The interval of the leader's heartbeats, which are much of an idle cluster's work. Entries are sent at once.
+    append_entries_period_ms: int = 250
     election_timeout_min_ms: int = 1000
     election_timeout_max_ms: int = 2000
     #: Range of the random delay before the first election after startup.
