@@ -23,7 +23,10 @@ log = logging.getLogger(__name__)
 STALL_S: Final = 0.25
 #: A stall of this length is also logged while it lasts, because it may never end.
 HANG_S: Final = 5.0
+#: The timer's interval. It is longer after one in which the loop has used less than `_IDLE_SHARE` of a processor.
 _INTERVAL_S: Final = 0.1
+_IDLE_INTERVAL_S: Final = 0.5
+_IDLE_SHARE: Final = 0.05
 #: The part of a line that is left for the calls.
 _PLACE_CHARS_MAX: Final = WARNING_CHARS_MAX - 85
 
@@ -32,6 +35,8 @@ class _Check(NamedTuple):
     """One look of the watching thread at the loop's timer."""
 
     time_s: float
+    #: When the thread looks again: as soon as the timer could be late enough for a sample.
+    next_s: float
     #: The processor time of all threads.
     process_s: float
     due_s: float
@@ -49,13 +54,14 @@ class StallWatch:
         self._warnings = RateLimitedLog(log, SystemClock())
         self._stalls = 0
         self._stalled_s = 0.0
-        #: When the loop's timer is due, and the loop's processor time when that timer was set.
-        self._due_s = now_s() + _INTERVAL_S
+        #: When the loop's timer was set and is due, and the loop's processor time when that timer was set.
+        self._turn_s = now_s()
+        self._due_s = self._turn_s + _INTERVAL_S
         self._processor_s = time.thread_time()
         #: What the thread saw, with the `_due_s` of that stall.
         self._sample = (0.0, "")
         self._hang_logged_for_s = 0.0
-        self._last_check = _Check(now_s(), time.process_time(), self._due_s, 0.0)
+        self._last_check = _Check(self._turn_s, self._due_s, time.process_time(), self._due_s, 0.0)
 
     def start(self) -> None:
         """Watch the running loop until the process ends."""
@@ -70,8 +76,8 @@ class StallWatch:
         ):
             yield Metric(f"blumfeld_loop_{name}_total", "counter", help, ("role",), [(self._role, value)])
 
-    def on_turn(self) -> None:
-        """On the loop, at each interval: log the stall that has just ended, if there was one."""
+    def on_turn(self) -> float:
+        """On the loop: log the stall that has just ended, if there was one. Return the time until the next call."""
         now_s, processor_s = self._now_s(), time.thread_time()
         if (late_s := now_s - self._due_s) >= STALL_S:
             self._stalls += 1
@@ -80,10 +86,13 @@ class StallWatch:
                 f"the event loop stalled for {late_s:.2f} s, and used the processor for "
                 f"{processor_s - self._processor_s:.2f} s; {self._cause(late_s)}"
             )
-        self._due_s, self._processor_s = now_s + _INTERVAL_S, processor_s
+        is_idle = late_s < STALL_S and processor_s - self._processor_s < _IDLE_SHARE * (now_s - self._turn_s)
+        interval_s = _IDLE_INTERVAL_S if is_idle else _INTERVAL_S
+        self._turn_s, self._due_s, self._processor_s = now_s, now_s + interval_s, processor_s
+        return interval_s
 
-    def check(self) -> None:
-        """On another thread: take the loop's stack if its timer is late."""
+    def check(self) -> float:
+        """On another thread: take the loop's stack if its timer is late. Return the time until the next call."""
         due_s = self._due_s
         self._last_check = check = self._check_now(due_s)
         late_s = check.time_s - due_s - check.paused_s
@@ -93,12 +102,14 @@ class StallWatch:
         if is_hung:
             self._hang_logged_for_s = due_s
             log.warning("the event loop has been stalled for %.0f s; it is in %s", late_s, self._sample[1])
+        return check.next_s - check.time_s
 
     def _check_now(self, due_s: float) -> _Check:
         last, now_s, process_s = self._last_check, self._now_s(), time.process_time()
-        unwatched_s = now_s - max(last.time_s + _INTERVAL_S, due_s)
+        unwatched_s = now_s - max(last.next_s, due_s)
         paused_s = max(0.0, unwatched_s - (process_s - last.process_s))
-        return _Check(now_s, process_s, due_s, paused_s + (last.paused_s if last.due_s == due_s else 0.0))
+        next_s = max(now_s + _INTERVAL_S, due_s + STALL_S / 2)
+        return _Check(now_s, next_s, process_s, due_s, paused_s + (last.paused_s if last.due_s == due_s else 0.0))
 
     def _cause(self, late_s: float) -> str:
         if self._check_now(self._due_s).paused_s >= late_s / 2:
@@ -107,13 +118,11 @@ class StallWatch:
         return f"it was in {place}" if sampled_for_s == self._due_s else "the whole process was busy"
 
     def _tick(self, loop: asyncio.AbstractEventLoop) -> None:
-        self.on_turn()
-        loop.call_later(_INTERVAL_S, self._tick, loop)
+        loop.call_later(self.on_turn(), self._tick, loop)
 
     def _watch(self) -> None:
         while True:
-            time.sleep(_INTERVAL_S)
-            self.check()
+            time.sleep(self.check())
 
 
 def _place(frame: FrameType | None) -> str:

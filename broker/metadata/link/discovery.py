@@ -9,6 +9,7 @@ from cluster.diagnostics.outage import WarningSchedule
 from cluster.ids import Endpoint, controller_name
 from cluster.metadata.controller_status import request_status
 from cluster.seams import Clock, Net, Stream, Unavailable
+from cluster.tasks.wakeup import Wakeup
 
 log = logging.getLogger(__name__)
 
@@ -70,6 +71,7 @@ class ControllerDiscovery:
         self._settings = context.settings
         #: The id of the active controller; None during a search.
         self.controller_id: int | None = None
+        self._lost = Wakeup()
         #: The open stream of each RPC method, with the id of its controller.
         self._streams: dict[str, tuple[int, Stream]] = {}
         #: The error from each address that did not respond during the last search.
@@ -82,6 +84,7 @@ class ControllerDiscovery:
         self.controller_id = None
         if hint is not None and hint in self._context.controllers.all() and hint != controller_id:
             self._set_controller(hint)
+        self._lost.set()
         self._context.notify_change()
 
     def describe_outage(self, duration_ms: int) -> str:
@@ -122,7 +125,7 @@ class ControllerDiscovery:
             if self.controller_id is not None:
                 attempts = 0
                 outage.due(False, self._clock.now_ms())
-                await self._context.wait_for_change(self._settings.retry_max_ms)
+                await self._lost.wait()
                 continue
             active_id = await self._find_active()
             if active_id is not None:

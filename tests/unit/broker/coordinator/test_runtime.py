@@ -307,6 +307,16 @@ async def test_an_event_loop_stall_expires_no_session(tmp_path: Path) -> None:
 
 
 @on_loop
+async def test_a_coordinator_without_members_seldom_wakes(tmp_path: Path, monkeypatch) -> None:
+    rig = await Rig(tmp_path, replicas=(1,)).start()
+    await rig.pass_time(1000)
+    delays_ms, call_later_ms = [], rig.clock.call_later_ms
+    monkeypatch.setattr(rig.clock, "call_later_ms", lambda ms, call: delays_ms.append(ms) or call_later_ms(ms, call))
+    await rig.pass_time(20_000)
+    assert min(delays_ms) == 5000
+
+
+@on_loop
 async def test_offsets_of_a_deleted_topic_are_removed_once_the_log_is_writable(tmp_path: Path) -> None:
     rig = await Rig(tmp_path, replicas=(1,)).start()
     rig.ask(commit_of(5), 7)

@@ -7,7 +7,7 @@ import time
 import pytest
 import uvloop
 
-from node.runtime.stall_watch import HANG_S, StallWatch
+from node.runtime.stall_watch import HANG_S, STALL_S, StallWatch
 
 
 class Loop:
@@ -40,8 +40,9 @@ def on_a_loop(function, *arguments):
     uvloop.run(task())
 
 
-def test_only_a_long_turn_is_a_stall_and_its_line_names_the_code(caplog):
+def test_only_a_long_turn_is_a_stall_and_its_line_names_the_code(caplog, monkeypatch):
     loop = Loop()
+    monkeypatch.setattr(time, "thread_time", lambda: loop.time_s)
     on_a_loop(loop.block_for, 0.3)
     loop.watch.on_turn()
     assert (loop.counts(), caplog.text) == ([0, 0], "")
@@ -101,3 +102,14 @@ def test_a_loop_that_hangs_is_logged_once_while_it_hangs(caplog):
     (message,) = caplog.messages
     assert message.startswith("the event loop has been stalled for 5 s; it is in ")
     assert "Loop.block_for" in message
+
+
+def test_an_idle_loop_and_its_watcher_wake_twice_a_second_and_a_stall_is_still_found(caplog, monkeypatch):
+    monkeypatch.setattr(time, "thread_time", lambda: 0.0)
+    loop = Loop()
+    loop.time_s += 0.1
+    assert loop.watch.on_turn() == 0.5
+    assert loop.watch.check() == pytest.approx(0.5 + STALL_S / 2)
+    on_a_loop(loop.block_for, 0.8)
+    assert loop.watch.on_turn() == 0.1
+    assert "Loop.block_for" in caplog.text
