@@ -101,7 +101,8 @@ def decide_set_mode(state: State, scope: str | None, request: Json, *, force: bo
         if not all(entry.is_deleted for entry in entries):
             raise RegistryError(Code.NOT_PERMITTED, "Cannot import since found existing subjects: add ?force=true")
         check_unreferenced(state, entries, permanent=True)
-        cleared = state.tombstones(records.schema_key(entry.subject, entry.version) for entry in entries)
+        keys = [records.schema_key(entry.subject, entry.version) for entry in entries]
+        cleared = state.tombstones(keys + [key for subject in in_scope for key in state.deletion_keys(subject)])
     return Change({"mode": mode}, [*cleared, records.scope_record("MODE", scope, {"mode": mode})])
 
 

@@ -50,9 +50,10 @@ def decide_delete_context(state: State, context: str) -> Change:
 
 
 def _removal(state: State, subject: str, entries: list[Entry]) -> list[Record]:
-    """The subject's config and mode go with its last version."""
+    """The subject's config, mode and DELETE_SUBJECT record go with its last version."""
     keys = [records.schema_key(subject, entry.version) for entry in entries]
     if len(entries) == len(state.entries[subject]):
         settings = (("CONFIG", state.configs), ("MODE", state.modes))
         keys += [records.scope_key(key_type, subject) for key_type, scopes in settings if subject in scopes]
+        keys += state.deletion_keys(subject)
     return state.tombstones(keys)

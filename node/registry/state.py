@@ -35,6 +35,10 @@ class State:
         self.modes: dict[str | None, str] = {}
         self.contexts: set[str] = set()
         self._referrers: dict[Place, set[Place]] = {}
+        #: The subjects that have a DELETE_SUBJECT record.
+        self._deleted_subjects: set[str | None] = set()
+        #: The subjects of which CLEAR_SUBJECT has removed versions. Their records are still in the topic.
+        self._cleared_subjects: set[str] = set()
         #: A key as `records` writes it -> its spellings by other registries, which compaction takes for other keys.
         self._other_spellings: dict[bytes, set[bytes]] = {}
 
@@ -57,6 +61,11 @@ class State:
         places = sorted(self._referrers.get((entry.subject, entry.version), ()))
         found = [self.entries[subject][version] for subject, version in places]
         return [each for each in found if deleted or not each.is_deleted]
+
+    def deletion_keys(self, subject: str) -> list[bytes]:
+        """Return the key of the subject's DELETE_SUBJECT record, if that may go with the subject's last version."""
+        may_go = subject in self._deleted_subjects and subject not in self._cleared_subjects
+        return [records.scope_key("DELETE_SUBJECT", subject)] if may_go else []
 
     def tombstones(self, keys: Iterable[bytes]) -> list[Record]:
         """Return the records that remove these keys for good."""
@@ -103,21 +112,30 @@ class State:
                 context = _required(key, "context", str)
                 (self.contexts.discard if value is None else self.contexts.add)(context)
                 return records.context_key(context)
-            case "DELETE_SUBJECT" if value is not None:
-                newest = _required(value, "version", int)
-                for entry in self.versions(scope or ""):
-                    if entry.version <= newest:
-                        self._put(replace(entry, is_deleted=True))
+            case "DELETE_SUBJECT":
+                self._apply_deletion(scope, value)
+                return records.scope_key("DELETE_SUBJECT", scope)
             case "CLEAR_SUBJECT" if value is not None:
                 for subject in [each for each in self.entries if subjects.is_in_scope(each, scope)]:
                     for entry in self.versions(subject, deleted=True):
                         if entry.is_deleted:
                             self._remove(subject, entry.version)
+                            self._cleared_subjects.add(subject)
             case "NOOP" if value is not None:
                 highest_ids = optional(value, "highestIds", dict) or {}
                 for context in highest_ids:
                     self._note_id(context, _required(highest_ids, context, int))
         return None
+
+    def _apply_deletion(self, subject: str | None, value: Json | None) -> None:
+        if value is None:
+            self._deleted_subjects.discard(subject)
+            return
+        newest = _required(value, "version", int)
+        self._deleted_subjects.add(subject)
+        for entry in self.versions(subject or ""):
+            if entry.version <= newest:
+                self._put(replace(entry, is_deleted=True))
 
     def _apply_schema(self, subject: str, version: int, value: Json | None, timestamp_ms: int) -> None:
         if value is None:

@@ -1,7 +1,10 @@
 """The registry's state is the same before and after compaction."""
 
-from node.registry.deletion import decide_delete_version
-from node.registry.records import Record
+import pytest
+
+from node.registry.configs import decide_set_mode
+from node.registry.deletion import decide_delete_subject, decide_delete_version
+from node.registry.records import Record, schema_key, scope_record
 from node.registry.state import State
 
 OLD_KEY = b'{"subject":"s","version":1,"magic":0,"keytype":"SCHEMA"}'
@@ -15,9 +18,54 @@ def replayed(records):
     return state
 
 
+def live(version):
+    return Record(schema_key("s", version), b'{"id":%d,"schema":"%d"}' % (version, version))
+
+
+def compact(log):
+    return [each for at, each in enumerate(log) if each.value is not None and each.key not in dict(log[at + 1 :])]
+
+
+@pytest.mark.parametrize("foreign", [False, True], ids=["own key", "key of another registry"])
+@pytest.mark.parametrize(
+    "remove",
+    [
+        lambda state: decide_delete_subject(state, "s", permanent=True),
+        lambda state: decide_delete_version(state, "s", 1, permanent=True),
+        lambda state: decide_set_mode(state, None, {"mode": "IMPORT"}, force=False),
+    ],
+    ids=["subject", "last version", "import"],
+)
+def test_no_record_of_a_permanently_deleted_subject_remains(remove, foreign):
+    (deletion,) = decide_delete_subject(replayed([live(1)]), "s", permanent=False).records
+    key = b'{"subject":"s","magic":0,"keytype":"DELETE_SUBJECT"}' if foreign else deletion.key
+    log = [live(1), Record(key, deletion.value)]
+    log += remove(replayed(log)).records
+    assert [each for each in compact(log) if b'"s"' in each.key] == []
+    assert replayed(log).deletion_keys("s") == []
+
+
+def test_a_subject_stays_soft_deleted_while_it_has_a_version():
+    log = [live(1), live(2), scope_record("DELETE_SUBJECT", "s", {"version": 2})]
+    log += decide_delete_version(replayed(log), "s", 2, permanent=True).records
+    assert [each.is_deleted for each in replayed(compact(log)).versions("s", deleted=True)] == [True]
+
+
+def test_the_versions_that_another_registry_has_cleared_do_not_come_back():
+    log = [
+        live(1),
+        scope_record("DELETE_SUBJECT", "s", {"version": 1}),
+        scope_record("CLEAR_SUBJECT", "s", {}),
+        live(2),
+    ]
+    for permanent in (False, True):
+        log += decide_delete_version(replayed(log), "s", 2, permanent=permanent).records
+    assert replayed(compact(log)).entries == {}
+
+
 def test_a_permanent_delete_survives_compaction_and_keeps_the_highest_id():
     log = [DELETED, *decide_delete_version(replayed([DELETED]), "s", 1, permanent=True).records]
-    compacted = replayed(Record(key, value) for key, value in dict(log).items() if value is not None)
+    compacted = replayed(compact(log))
     assert (compacted.entries, compacted.highest_ids) == ({}, {".": 7})
 
 
