@@ -195,7 +195,8 @@ class Compactor:
         return None
 
     def _roll_if_due(self, each: PartitionLog, requested: int) -> None:
-        if each.segments.active.base_offset < requested <= each.log_end_offset or rolling.delays_loading(each):
+        delays_loading = rolling.delays_loading(each) and not self._replicas.is_disk_full
+        if each.segments.active.base_offset < requested <= each.log_end_offset or delays_loading:
             each.roll()
         elif _has_deadline(each):
             each.note_arrivals()

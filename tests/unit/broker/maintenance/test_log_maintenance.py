@@ -181,6 +181,23 @@ def test_only_the_logs_of_coordinators_are_compacted_before_a_segment_is_full(tm
     run(scene)
 
 
+def test_a_full_disk_rolls_no_log_for_its_loading(tmp_path):
+    async def scene():
+        house = House(tmp_path, BrokerProperties.of(SETTINGS | {"log.segment.bytes": str(2**30)}), min(INTERNAL_TOPICS))
+        for _ in range(3):
+            house.partition.leading().append(keyed((b"key", bytes(LOADING_BYTES_MIN // 2))), 1, NOW)
+        house.replicas.on_storage_error(OSError(errno.ENOSPC, "full"))
+        task = asyncio.ensure_future(house.keeper.compactor.run())
+        await asyncio.sleep(1)
+        assert len(house.partition.log.segments) == 1
+        house.replicas.resume_appending()
+        await asyncio.sleep(1)
+        assert house.partition.log.size_bytes < LOADING_BYTES_MIN
+        task.cancel()
+
+    run(scene)
+
+
 @pytest.mark.parametrize(("map_bytes", "together"), [(2**20, 3), (20_000, 1)])
 def test_passes_wait_for_the_disk_together_if_their_keys_fit_the_map(tmp_path, map_bytes, together):
     async def scene():
