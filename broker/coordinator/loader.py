@@ -35,7 +35,9 @@ class CompactedLog:
         """Add whole batches, in log order. Raises KafkaError for invalid batches."""
         for position, header in iterate_batches(batches):
             if header.is_control:
-                self._end_transaction(batches, position, header)
+                # Compaction keeps the markers of emptied transactions for a day, and those are slow to decode.
+                if self.open.has_writes_of(header.producer_id):
+                    self._end_transaction(batches, position, header)
                 continue
             try:
                 self._add_batch(batches, position, header)

@@ -1,9 +1,12 @@
 """Mapping groups to partitions, and folding a log into the latest value of each key."""
 
+from unittest.mock import Mock
+
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from broker.coordinator import loader
 from broker.coordinator.loader import CompactedLog
 from broker.coordinator.open_transactions import Producer
 from broker.coordinator.routing import partition_for
@@ -100,6 +103,15 @@ def test_writes_of_a_transaction_apply_on_commit():
     assert left(fold) == [(b"offset", b"5"), (b"gone", b"1")]
     fold.add(end(ControlType.COMMIT))
     assert left(fold) == [(b"offset", b"99")]
+
+
+def test_a_marker_without_pending_writes_is_not_decoded(monkeypatch):
+    """Compaction keeps such markers for a day, so most of an old log may consist of them."""
+    read = Mock(wraps=loader.read_end_txn_marker)
+    monkeypatch.setattr(loader, "read_end_txn_marker", read)
+    fold, commit = CompactedLog(), end(ControlType.COMMIT)
+    fold.add(commit + transactional((b"offset", b"99")) + end(ControlType.ABORT, Producer(8, 0)) + 2 * commit)
+    assert (left(fold), read.call_count) == ([(b"offset", b"99")], 1)
 
 
 def test_writes_of_an_open_transaction_stay_pending():
