@@ -15,7 +15,7 @@ from typing import Any, Concatenate, Final, Generic, ParamSpec, TypeVar
 
 from client.arguments import check_callback, check_timeout
 from client.config import Setting, merge_settings
-from client.errors import closed_error
+from client.errors import closed_error, timed_out
 from client.producer import producer
 from client.producer.accumulator import record_size
 from client.producer.delivery import Counters, OnDelivery, RecordMetadata
@@ -258,6 +258,27 @@ class Producer(Facade[producer.Producer[SentKeyT, SentValueT]], Generic[SentKeyT
         future = self.send(topic, value, key=key, partition=partition, timestamp_ms=timestamp_ms, headers=headers)
         return future.result()
 
+    def flush(self, *, timeout_ms: int | None = None) -> None:
+        """See `blumfeld.Producer.flush`. It also waits for the records that callbacks have sent so far."""
+        check_timeout(timeout_ms)
+        inner = self._inner
+        self._thread.check_may_block("flush")
+
+        async def flush() -> None:
+            remaining_ms = timeout_ms
+            if self._deferred:
+                deadline = None if timeout_ms is None else inner._cluster.deadline(timeout_ms)
+                timeout_s = None if timeout_ms is None else timeout_ms / 1000
+                _, waiting = await asyncio.wait(self._deferred, timeout=timeout_s)
+                if waiting:
+                    raise timed_out(
+                        "flush", f"records of callbacks are not queued after {timeout_ms} ms", "allow more time"
+                    )
+                remaining_ms = None if deadline is None else deadline.remaining_ms()
+            await inner.flush(timeout_ms=remaining_ms)
+
+        self._wait(flush)
+
     def begin(self, *, timeout_ms: int | None = None) -> None:
         """See `blumfeld.Producer.begin`."""
         self._wait(partial(self._transactional().begin, timeout_ms=timeout_ms))
@@ -297,6 +318,5 @@ class Producer(Facade[producer.Producer[SentKeyT, SentValueT]], Generic[SentKeyT
         return inner
 
     partitions_for = blocking(producer.Producer.partitions_for)
-    flush = _after_sends(producer.Producer.flush)
     send_offsets = _after_sends(producer.Producer.send_offsets)
     abort = _after_sends(producer.Producer.abort)

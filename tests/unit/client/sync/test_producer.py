@@ -161,20 +161,24 @@ def test_max_block_ms_ends_a_connection_attempt_that_gets_no_response():
             producer.send("orders")
 
 
+def delay_metadata(producer, delayed, may_answer):
+    intake = producer._client._intake
+    topic = intake.topic
+
+    async def slow_topic(name):
+        if name == delayed:
+            await may_answer.wait()
+        return await topic(name)
+
+    intake.topic = slow_topic
+
+
 @pytest.mark.parametrize("commits_explicitly", [False, True])
 def test_a_commit_waits_for_the_send_of_a_callback(fake, commits_explicitly):
     fake.add_topic("audit")
     may_answer = asyncio.Event()
     with sync.Producer(bootstrap_servers=fake.bootstrap_servers, transactional_id="t") as producer:
-        intake = producer._client._intake
-        topic = intake.topic
-
-        async def slow_topic(name):
-            if name == "audit":
-                await may_answer.wait()
-            return await topic(name)
-
-        intake.topic = slow_topic
+        delay_metadata(producer, "audit", may_answer)
         with producer.transaction():
             producer.send("orders", b"a", on_delivery=lambda *_: producer.send("audit", b"b"))
             producer.flush()
@@ -182,3 +186,19 @@ def test_a_commit_waits_for_the_send_of_a_callback(fake, commits_explicitly):
             if commits_explicitly:
                 producer.commit()
         assert values(fake) + values(fake, "audit") == [b"a", b"b"]
+
+
+def test_a_flush_waits_for_an_earlier_send_of_a_callback(fake):
+    fake.add_topic("audit")
+    may_answer = asyncio.Event()
+    with sync.Producer(bootstrap_servers=fake.bootstrap_servers) as producer:
+        delay_metadata(producer, "audit", may_answer)
+        producer.send("orders", b"a", on_delivery=lambda *_: producer.send("audit", b"b"))
+        producer.flush()
+        try:
+            with pytest.raises(ClientError, match="callbacks are not queued after 10 ms"):
+                producer.flush(timeout_ms=10)
+        finally:
+            producer._thread.call(lambda: asyncio.get_running_loop().call_later(0.05, may_answer.set))
+        producer.flush()
+        assert values(fake, "audit") == [b"b"]
