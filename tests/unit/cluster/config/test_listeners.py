@@ -258,6 +258,15 @@ def test_a_misspelt_entry_that_would_leave_a_port_open_is_refused(entries):
         config(**{"listener.security.protocol.map": entries})
 
 
+@pytest.mark.parametrize("name", ["SASL_HOST", "EXTERNAL_SSL", "tls", "CLIENT-MTLS"])
+def test_a_listener_whose_name_promises_security_needs_an_entry(name):
+    values = {"listeners": f"{BASE['listeners']},{name}://:9097"}
+    with pytest.raises(ConfigError, match=f"listener {name.upper()} would have no TLS and no login"):
+        config(**values)
+    values["listener.security.protocol.map"] = f"OUT:SASL_PLAINTEXT,{name}:PLAINTEXT"
+    assert listener(name.upper(), values).tls is None
+
+
 @pytest.mark.parametrize(
     ("handler", "option", "words"),
     [
