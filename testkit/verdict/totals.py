@@ -107,9 +107,10 @@ def compare_totals(expected: Sequence[Output], found: Sequence[Output], names: C
     low: dict[Output, None] = {}
     high: dict[Output, None] = {}
     for key, (number, record) in _totals(expected, names).items():
+        is_missing = key not in totals
         reached = totals.pop(key, (0, record))[0]
         if not _is_equal(reached, number):
-            (low if reached < number else high)[record] = None
+            (low if is_missing or reached < number else high)[record] = None
     topics = {each.topic for each in expected}
     new_keys = [record for _, record in totals.values() if record.topic in topics]
     if low and (others := [*new_keys, *(each for each in found if each.topic not in topics)]):

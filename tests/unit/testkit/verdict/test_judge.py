@@ -253,3 +253,10 @@ def test_a_dead_letter_replaces_no_input_that_has_its_id_in_another_field(path, 
     letter = Output("failed", None, json.dumps({path: value}).encode())
     assert compare(reference, [*run(replaced), letter]).verdict == "right"
     assert compare(reference, [*run(5, 50), letter]).verdict == "lost"
+
+
+@pytest.mark.parametrize("total", [b"5", b"-5"])
+def test_a_missing_total_is_lost_whatever_its_sign(total):
+    kept, missing = Output("sums", b"a", b"1"), Output("sums", b"b", total)
+    reference = make_reference([kept, missing], [kept, missing], 2, totals=True)
+    assert compare(reference, [kept]).verdict is Verdict.LOST
