@@ -15,7 +15,7 @@ from cluster.metadata.image import PartitionImage
 
 
 class Witnesses:
-    """`own_node` has the brokers that share this file."""
+    """The other nodes whose clocks and files confirm a removal. `own_node` has the brokers that share this file."""
 
     def __init__(
         self,

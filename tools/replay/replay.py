@@ -151,7 +151,10 @@ async def open_replay(
 
 
 class Replay:
-    """Iterate over `survey`, and then over `send`. Both pause often, outside of transactions, and raise KafkaError."""
+    """One run that sends the chosen records of a topic.
+
+    Iterate over `survey`, and then over `send`. Both pause often, outside of transactions, and raise KafkaError.
+    """
 
     def __init__(
         self,

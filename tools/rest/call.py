@@ -18,7 +18,7 @@ RESPONDED: Final = object()
 
 
 class Call(NamedTuple):
-    """The methods raise RestError and KafkaError."""
+    """One HTTP request, with the clients that serve it. The methods raise RestError and KafkaError."""
 
     exchange: Exchange
     #: The variable parts of the route's path.

@@ -31,8 +31,9 @@ _PATTERN_INTERVAL_S: Final = 5.0
 
 
 class Instance(RebalanceListener):
-    """With `commits_automatically`, what a response had is committed at the next read or the deletion.
+    """One consumer of the REST proxy, with the records of its last response.
 
+    With `commits_automatically`, those are committed at the next read or the deletion.
     `cluster` and `config` are those of `consumer`. The methods raise RestError and KafkaError.
     """
 
