@@ -680,7 +680,7 @@ def test_a_controller_at_the_address_of_a_former_voter_is_not_taken_for_it():
         await asyncio.sleep(3)
         states = {state.voter_id: state for state in (await cluster.leader()).voter_states()}
         assert states[3].silent_ms is None
-        assert states[4].behind_ms < 200
+        assert states[4].behind_ms < 2 * SETTINGS.append_entries_period_ms
         assert not process.quorum.is_joining
 
     scenario(1, story)

@@ -1,5 +1,6 @@
 """A stall of the event loop is logged with the code that caused it, and counted."""
 
+import itertools
 import re
 import threading
 import time
@@ -41,8 +42,8 @@ def on_a_loop(function, *arguments):
 
 
 def test_only_a_long_turn_is_a_stall_and_its_line_names_the_code(caplog, monkeypatch):
+    monkeypatch.setattr(time, "thread_time", itertools.count().__next__)
     loop = Loop()
-    monkeypatch.setattr(time, "thread_time", lambda: loop.time_s)
     on_a_loop(loop.block_for, 0.3)
     loop.watch.on_turn()
     assert (loop.counts(), caplog.text) == ([0, 0], "")
