@@ -58,7 +58,7 @@ $(VENV)/runtime: $(BUILD_INPUTS)
 
 $(VENV)/development: $(BUILD_INPUTS) constraints.txt
 	@echo "installing blumfeld and the tools of development into $(VENV) ..."
-	$(call install,-c constraints.txt -e '.[dev]')
+	$(call install,--no-compile -c constraints.txt -e '.[dev]')
 
 $(DEFAULT_BUILD)/ready: pyproject.toml setup.py $(SOURCES)
 	@rm -rf $(DEFAULT_BUILD)
@@ -110,13 +110,23 @@ $(KUBERNETES)/ready:
 demo: $(VENV)/runtime          ## start three nodes, kill a leader under load, and check that nothing is lost
 	@$(BIN)/blumfeld demo
 
-check: $(VENV)/development     ## lint, type checks, structure checks and the quick unit tests
+check: lint units              ## lint, type checks, structure checks and the quick unit tests
+
+# mypy uses one processor, and leaves the other to the end-to-end tests.
+test: $(VENV)/development      ## check, and end-to-end tests of the main promises; needs only Python
+	@$(MAKE) --no-print-directory -j 2 lint promises
+	@$(MAKE) --no-print-directory units
+
+.PHONY: lint units promises
+lint: $(VENV)/development
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
+
+units: $(VENV)/development
 	$(BIN)/pytest -n auto --dist worksteal -m 'not ($(LONG))' tests/test_tidy.py tests/soak tests/unit
 
-test: check                    ## check, and end-to-end tests of the main promises; needs only Python
+promises: $(VENV)/development
 	$(E2E) -m promise
 
 .PHONY: test-long-timed test-long-untimed

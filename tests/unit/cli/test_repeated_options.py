@@ -21,6 +21,7 @@ def warnings_of(*arguments):
     return CliRunner().invoke(resolve, catch_exceptions=False).output
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", COMMANDS)
 def test_each_option_with_one_value_warns(name):
     for path, command in commands_below([name], load_command(name)):

@@ -205,6 +205,7 @@ def test_a_cluster_file_with_servers_of_the_wrong_type_is_rejected_with_a_clear_
     assert "cannot be read" in list_topics("--dir", str(tmp_path))[1]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("command", ["produce t", "consume t -e", "topic create u"])
 def test_an_advertised_address_that_fails_is_named_with_its_cure(fake, run, command):
     fake.add_topic("t")

@@ -23,6 +23,7 @@ def flip_last_byte_of(path, batch_number):
     path.write_bytes(content)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("segment_state", ["active", "sealed", "sealed without a time index"])
 @pytest.mark.parametrize("timestamp_step", [1, -1])
 def test_a_truncation_above_a_corrupt_batch_succeeds_once_the_batch_is_known(tmp_path, segment_state, timestamp_step):

@@ -51,6 +51,7 @@ def test_the_largest_timestamp_is_found_after_a_corrupt_deleted_batch(tmp_path, 
     assert log.offset_of_max_timestamp()[:2] == (4, NOW + 5)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("has_two_segments", [False, True])
 def test_the_largest_timestamp_is_that_of_the_first_such_record_that_is_not_deleted(tmp_path, has_two_segments):
     log = Broker(tmp_path, LogConfig()).log

@@ -107,6 +107,7 @@ def test_a_log_torn_above_the_recovery_point_recovers_the_longest_valid_prefix(t
         copy.kill()
 
 
+@pytest.mark.long
 def test_a_log_that_lost_a_byte_below_the_recovery_point_keeps_its_end(tmp_path: Path) -> None:
     broker = three_segments(tmp_path / "log")
     broker.flush()

@@ -78,6 +78,7 @@ async def trial(media, start_offset, damaged_offset, ending, within=30):
         broker.kill()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("within", range(CRC_START))
 def test_no_damaged_field_of_a_deleted_abort_marker_changes_what_readers_get(within):
     async def scene():

@@ -91,6 +91,7 @@ def test_it_catches_up_whatever_its_leader_has_compacted_or_deleted(passes, lead
     run(scene, limit_s=10_000)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("writers", list(product((0, 1), repeat=5)), ids=str)
 def test_it_catches_up_whichever_of_the_two_has_written_each_epoch(writers):
     async def scene():
@@ -253,6 +254,7 @@ def test_it_gets_the_producer_state_of_evicted_batches_if_it_starts_anew(leader_
     run(scene)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("delay_ms", range(8))
 def test_it_catches_up_if_its_records_are_deleted_during_a_repair(delay_ms):
     async def scene():

@@ -83,6 +83,7 @@ def test_no_damaged_file_changes_what_readers_get(policy, how, victims):
     run(scene, limit_s=100_000)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("policy", ["delete", "compact"])
 @pytest.mark.parametrize("name", [*names.CHECKPOINTS, f"t-0/{names.LEADER_EPOCH_CHECKPOINT}", *names.CATALOGS])
 def test_no_older_checkpoint_changes_what_readers_get(policy, name):

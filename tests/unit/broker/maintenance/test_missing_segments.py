@@ -80,6 +80,7 @@ LOSSES = [
 INTERRUPTIONS = ["stopped", "killed", "killed before a recovery point", "running"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("policy", ["delete", "compact"])
 @pytest.mark.parametrize("how", INTERRUPTIONS)
 @pytest.mark.parametrize("what", LOSSES)
@@ -102,6 +103,7 @@ def test_whatever_one_replica_loses_is_restored_without_a_restart(what, how, pol
     run(scene)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("policy", ["delete", "compact"])
 @pytest.mark.parametrize("how", ["stopped", "killed", "running"])
 @pytest.mark.parametrize(
@@ -166,6 +168,7 @@ def test_logs_end_whole_although_every_segment_is_missing_on_two_of_three_replic
     run(scene)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("how", INTERRUPTIONS[:3])
 @pytest.mark.parametrize("what", LOSSES)
 def test_with_one_replica_the_rest_is_served_and_the_missing_offsets_are_named_and_can_be_given_up(what, how):
@@ -356,6 +359,7 @@ def test_a_follower_can_truncate_where_it_has_diverged_within_a_missing_segment(
     run(scene)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("what", "how"),
     [

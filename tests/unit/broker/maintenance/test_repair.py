@@ -157,6 +157,7 @@ def test_unreadable_sectors_are_repaired():
     run(scene)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("suffix", [".index", ".timeindex", ".txnindex", "epoch-checkpoint", "partition.metadata"])
 def test_the_scrubber_rewrites_a_damaged_file_beside_the_log(suffix):
     async def scene():
@@ -216,6 +217,7 @@ def test_a_transaction_index_that_was_damaged_before_it_was_read_is_rebuilt_from
     run(scene)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(10))
 def test_the_scrubber_leaves_sound_transaction_indexes_alone_after_compaction_deletion_and_truncation(seed, caplog):
     async def scene():

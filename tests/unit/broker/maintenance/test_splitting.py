@@ -39,6 +39,7 @@ async def split_all(broker, rng):
     assert len(broker.log.segments) > count + 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("policy", ["delete", "compact"])
 @pytest.mark.parametrize("seed", range(2))
 @pytest.mark.parametrize("end", ["stop", "kill", "without catalog"])

@@ -73,6 +73,7 @@ def test_a_signed_token_names_its_owner_until_it_expires(key: Any, algorithm: st
     assert judged(signed(key, algorithm, key_id)) == Authenticated("alice", expires_ms=NOW_MS + 600_000)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("zeros", [0, 2], ids=["short", "long"])
 @pytest.mark.parametrize(
     ("curve", "name", "algorithm"),

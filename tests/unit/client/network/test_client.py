@@ -61,6 +61,7 @@ def test_a_silent_bootstrap_server_does_not_hold_up_the_others() -> None:
     asyncio.run(main())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("succeeds", list(itertools.product((False, True), repeat=3))[1:])
 def test_of_simultaneous_connections_the_first_address_wins_and_no_failure_is_logged(succeeds, caplog) -> None:
     async def main() -> None:

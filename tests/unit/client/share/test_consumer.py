@@ -213,6 +213,7 @@ async def test_stop_on_names_a_wrong_signal_and_installs_no_handler(wrong):
         assert signal.getsignal(signal.SIGTERM) == former
 
 
+@pytest.mark.long
 @in_virtual_time
 async def test_fetches_stay_small_while_records_are_large():
     queue, count = Queue([bytes(2**20)] * 60), 0

@@ -59,6 +59,7 @@ def test_any_series_of_commits_agrees_with_a_list(seed, monkeypatch):
         assert policy.retention_start(stored.entries, *rest) == policy.retention_start(flat, *rest)
 
 
+@pytest.mark.long
 def test_ten_years_cost_about_as_much_as_a_month(monkeypatch):
     monkeypatch.setattr(tree, "PAGE_ENTRIES", 32)
     written = []

@@ -283,6 +283,7 @@ def test_a_node_and_grpcio_connect_to_each_other_with_certificates(tmp_path: Pat
     asyncio.run(main())
 
 
+@pytest.mark.long
 def test_many_nodes_connect_at_once(tmp_path: Path) -> None:
     files = files_of(tmp_path, 1, 2)
 

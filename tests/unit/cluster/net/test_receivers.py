@@ -82,6 +82,7 @@ def test_a_request_for_another_node_is_refused_and_the_next_one_connects_anew(wa
     asyncio.run(scenario())
 
 
+@pytest.mark.long
 @WAYS
 @pytest.mark.parametrize(("own", "other"), [("ä", "b"), ("ä", "ä"), ("", "b"), ("ä", "")])
 def test_a_request_for_another_cluster_is_refused_if_both_know_theirs(way, own, other, tmp_path):

@@ -55,6 +55,7 @@ def test_the_client_uses_jks_key_and_trust_stores(folder):
     assert shake_hands(make_context(client_config(settings)), server()) == ALICE.certificate
 
 
+@pytest.mark.long
 @needs_keytool
 def test_a_node_reads_jks_stores_without_the_trust_store_password(folder):
     found = read_stores(

@@ -93,7 +93,7 @@ def test_schemas_are_consistent(cls: type[Message]) -> None:
         tags = [column.tag for column in columns(table) if column.tag is not None]
         assert len(tags) == len(set(tags))
         for column in columns(table):
-            carried = [version for version in column.versions if version in cls.versions]
+            carried = [version for version in cls.versions if version in column.versions]
             assert column.tag is None or all(version in cls.flexible for version in carried), column
             can_be_null = column.tag is not None or all(version in column.nullable for version in carried)
             assert column.default is not None or can_be_null, column

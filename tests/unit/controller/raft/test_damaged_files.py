@@ -172,6 +172,7 @@ def test_a_voter_on_an_old_disk_snapshot_catches_up_with_a_running_majority(coun
     run(main)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("elections", [0, 1, 2], ids=["lower term", "same term", "higher term"])
 @pytest.mark.parametrize(("forgotten", "added"), [(4, 0), (4, 2), (4, 4), (4, 8), (40, 0), (40, 25)])
 def test_histories_that_an_old_disk_snapshot_has_split_are_named_and_the_cure_works(elections, forgotten, added):

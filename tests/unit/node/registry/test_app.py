@@ -181,6 +181,7 @@ HISTORIES = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("normalize", [False, True])
 @pytest.mark.parametrize("name", HISTORIES)
 def test_after_a_start_version_1000_needs_no_more_parsing_than_version_10(name, normalize, monkeypatch):

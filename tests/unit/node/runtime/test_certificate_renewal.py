@@ -70,6 +70,7 @@ def in_use(source):
     return x509.load_pem_x509_certificate(source.current().chain)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("role", ["broker", "controller"])
 @pytest.mark.parametrize("flaw", FLAWS)
 def test_a_renewal_that_nodes_would_refuse_is_not_loaded(node, role, flaw, caplog):
@@ -93,6 +94,7 @@ def test_ports_for_clients_take_what_clients_may_accept_unless_nodes_use_them_to
     assert [in_use(source) for source in ports.sources()] == [renewed if is_taken else node.first]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("flaw", FLAWS)
 def test_config_check_objects_to_what_a_node_would_refuse_from_itself(node, flaw):
     errors, lines = node.check()

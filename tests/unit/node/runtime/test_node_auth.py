@@ -185,6 +185,7 @@ def test_a_plaintext_login_is_rejected_on_a_tls_listener():
     run(scenario)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("own", "alice", "principal"),
     [
@@ -221,6 +222,7 @@ def test_another_user_is_accepted_as_a_node_only_where_kafka_would_allow_it(own,
     run(scenario)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("server", ["broker-1", "controller-1"])
 @pytest.mark.parametrize(("name", "rules"), [("", "DEFAULT"), ("any", "RULE:^CN=.*$//")], ids=["subject", "rule"])
 def test_an_empty_name_is_not_the_principal_of_the_nodes(server, name, rules):
@@ -274,6 +276,7 @@ def test_a_certificate_named_after_a_node_must_match_the_caller():
     run(scenario)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("server", ["broker-1", "controller-1"])
 def test_the_node_wide_trust_store_does_not_widen_that_of_an_ssl_listener(server):
     def of(name, authority):

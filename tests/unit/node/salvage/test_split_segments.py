@@ -57,6 +57,7 @@ def test_undo_recovers_each_record_once(tmp_path, step, surplus_bytes):
     assert (values, committed.unavailable) == (VALUES, [])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("lost", ["nothing", "catalog", "entry", "entry and gap indexes"])
 def test_a_stray_log_has_each_record_once(tmp_path, step, surplus_bytes, lost):
     with_split(tmp_path, step, surplus_bytes, Broker.stop)

@@ -141,6 +141,7 @@ def test_each_harm_gets_its_verdict(history):
         assert [compare(by_id, each).verdict for each in (history.run(), rest + changed)] == ["right", "undecided"]
 
 
+@pytest.mark.long
 def test_each_input_is_accounted_for(history):
     lost, failed = history.random.sample(history.kept, 2)
     found = [*history.run(without=(lost, failed)), history.letter(failed, "string")]

@@ -121,6 +121,7 @@ def world(monkeypatch):
     return opened
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(8))
 def test_each_dead_letter_is_sent_once_or_named(world, capsys, seed):
     async def main():

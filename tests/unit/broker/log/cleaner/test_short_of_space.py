@@ -38,6 +38,7 @@ def compact(log, now_ms, space_bytes):
             carry_out(log.files.disk, step)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(30))
 def test_no_pass_changes_the_latest_values_or_the_records_that_are_not_stable(tmp_path, seed):
     rng = random.Random(seed)

@@ -9,6 +9,7 @@ from client.schemas.registry import SchemaText
 from tests.unit.client.schemas.records.generated import avro_case_of_maps
 
 
+@pytest.mark.long
 def test_avros_own_json_has_its_standard_meaning_also_where_a_key_looks_like_a_branch():
     for seed in range(200):
         text, values = avro_case_of_maps(seed)
