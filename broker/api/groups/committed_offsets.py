@@ -43,6 +43,9 @@ from cluster.wire.messages.offsets import (
 _FIRST_VERSION_WITH_GROUPS: Final = 8
 _FIRST_VERSION_WITH_ERROR: Final = 2
 _FIRST_FETCH_VERSION_BY_ID: Final = 10
+#: The offset beside UNSTABLE_OFFSET_COMMIT for librdkafka. Differs from Kafka, which sends -1. If its assignment
+#: changes before it has asked again, librdkafka resets at -1, but takes this value for "ask the coordinator".
+_LIBRDKAFKA_UNSTABLE_OFFSET: Final = -1000
 
 
 class CommittedOffsetsApi:
@@ -62,16 +65,13 @@ class CommittedOffsetsApi:
 
     @serves(OFFSET_FETCH, "1-10")
     def offset_fetch(self, request: OffsetFetchRequest, context: RequestContext) -> HandlerResult[OffsetFetchResponse]:
-        by_id = context.api_version >= _FIRST_FETCH_VERSION_BY_ID
         if context.api_version >= _FIRST_VERSION_WITH_GROUPS:
             pending = PendingResponse[OffsetFetchResponse]()
             collector = PartCollector[OffsetFetchResponseGroup, OffsetFetchResponse](
                 len(request.groups), pending, lambda groups: OffsetFetchResponse(groups=groups)
             )
             for index, group in enumerate(request.groups):
-                self._fetch(
-                    group, collector.part(index, _fetch_error(group)), by_id=by_id, stable=request.require_stable
-                )
+                self._fetch(group, collector.part(index, _fetch_error(group)), context, stable=request.require_stable)
             return pending.result
         topics = request.topics
         group = OffsetFetchRequestGroup(
@@ -87,13 +87,18 @@ class CommittedOffsetsApi:
         collector = PartCollector[OffsetFetchResponseGroup, OffsetFetchResponse](
             1, pending, lambda groups: single_group_response(request, groups, context.api_version)
         )
-        self._fetch(group, collector.part(0, _fetch_error(group)), by_id=by_id, stable=request.require_stable)
+        self._fetch(group, collector.part(0, _fetch_error(group)), context, stable=request.require_stable)
         return pending.result
 
-    def _fetch(self, group: OffsetFetchRequestGroup, waiter: Waiter, *, by_id: bool, stable: bool) -> None:
+    def _fetch(self, group: OffsetFetchRequestGroup, waiter: Waiter, context: RequestContext, *, stable: bool) -> None:
+        by_id = context.api_version >= _FIRST_FETCH_VERSION_BY_ID
+        may_be_librdkafka = context.software is not None and context.software.may_be_librdkafka
+        unstable_offset = _LIBRDKAFKA_UNSTABLE_OFFSET if may_be_librdkafka else -1
         self._groups.query(
             group.group_id,
-            lambda shard: shard.offsets.fetch_offsets(group, waiter, by_id=by_id, require_stable=stable),
+            lambda shard: shard.offsets.fetch_offsets(
+                group, waiter, by_id=by_id, require_stable=stable, unstable_offset=unstable_offset
+            ),
             waiter,
             # A transactional consumer resumes from this offset, so a stale one would make it write duplicates.
             linearizable=stable,

@@ -60,10 +60,6 @@ _FIRST_COMMIT_VERSION_BY_ID: Final = 10
 _FIRST_TXN_COMMIT_VERSION_BY_ID: Final = 6
 _UNKNOWN: Final = frozenset((ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID))
 _STRING_BYTES_MAX: Final = 2**15 - 1
-#: The offset beside UNSTABLE_OFFSET_COMMIT. Differs from Kafka, which sends -1. If its assignment changes before it has
-#: asked again, librdkafka takes -1 for "nothing is committed" and resets, but this value for "ask the coordinator".
-#: Other clients do not read the offset beside an error.
-_UNSTABLE_OFFSET: Final = -1000
 
 
 class OffsetRequests:
@@ -227,12 +223,18 @@ class OffsetRequests:
         return ErrorCode.OFFSET_METADATA_TOO_LARGE
 
     def fetch_offsets(
-        self, request: OffsetFetchRequestGroup, waiter: Waiter, *, by_id: bool = False, require_stable: bool = False
+        self,
+        request: OffsetFetchRequestGroup,
+        waiter: Waiter,
+        *,
+        by_id: bool = False,
+        require_stable: bool = False,
+        unstable_offset: int = -1,
     ) -> Effects:
         """Reply with an OffsetFetchResponseGroup, with offset -1 where nothing is committed. Raises KafkaError.
 
         With `by_id`, topics are identified by id. With `require_stable`, an offset that an open transaction may change
-        is reported as an error.
+        is reported as an error, with `unstable_offset`.
         """
         group_id = request.group_id
         group = self._groups.get(group_id)
@@ -264,7 +266,7 @@ class OffsetRequests:
                         partition_index=number, committed_offset=-1, error_code=ErrorCode.UNKNOWN_TOPIC_ID
                     )
                     if name is None
-                    else self._fetch_one(OffsetRef(group_id, name, number), require_stable=require_stable)
+                    else self._fetch_one(OffsetRef(group_id, name, number), require_stable, unstable_offset)
                     for number in partitions
                 ],
             )
@@ -272,11 +274,11 @@ class OffsetRequests:
         ]
         return Effects(replies=[Reply(waiter, OffsetFetchResponseGroup(group_id=group_id, topics=topics))])
 
-    def _fetch_one(self, ref: OffsetRef, *, require_stable: bool) -> OffsetFetchResponsePartitions:
+    def _fetch_one(self, ref: OffsetRef, require_stable: bool, unstable_offset: int) -> OffsetFetchResponsePartitions:
         if require_stable and self._offsets.has_pending(ref):
             return OffsetFetchResponsePartitions(
                 partition_index=ref.partition,
-                committed_offset=_UNSTABLE_OFFSET,
+                committed_offset=unstable_offset,
                 error_code=ErrorCode.UNSTABLE_OFFSET_COMMIT,
             )
         found = self._offsets.get(ref)

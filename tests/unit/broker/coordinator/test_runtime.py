@@ -8,6 +8,7 @@ import pytest
 from broker.coordinator import runtime
 from broker.coordinator.groups.group import GroupConfig
 from broker.coordinator.groups.offsets import CommittedOffset, OffsetRef, commit_record
+from broker.requests.responses import ClientSoftware, RequestContext
 from cluster.errors import ErrorCode
 from cluster.records.batch import iterate_batches
 from cluster.records.record import ControlType, EndTxnMarker, NewRecord, build_batch, build_end_txn_marker
@@ -422,6 +423,20 @@ async def test_loaded_transactional_offsets_follow_their_markers(tmp_path, contr
     await rig.loaded()
     rig.committed()
     assert offset_of(rig.ask(fetch_of(), 7)) == expected
+
+
+@pytest.mark.parametrize(("name", "offset"), [("librdkafka", -1000), ("apache-kafka-java", -1), ("", -1)])
+@on_loop
+async def test_only_librdkafka_gets_another_unstable_offset_than_on_kafka(tmp_path, name, offset):
+    rig = await Rig(tmp_path, replicas=(1,)).start()
+    rig.ask(commit_of(5), 7)
+    write(rig, offset_in_transaction(99))
+    rig.lead(epoch=6)
+    await rig.loaded()
+    request, context = fetch_of(), RequestContext(7, "test", "PLAINTEXT", "here", software=ClientSoftware())
+    request.require_stable, context.software.name = True, name
+    (partition,) = rig.table[request.api.key].handle(request, context).topics[0].partitions
+    assert (partition.error_code, partition.committed_offset) == (ErrorCode.UNSTABLE_OFFSET_COMMIT, offset)
 
 
 @on_loop
