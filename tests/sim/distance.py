@@ -2,12 +2,11 @@
 
 import asyncio
 import statistics
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 
 from client.admin.admin import NewTopic
 from client.producer.producer import Producer
 from cluster.errors import KafkaError
-from controller.raft.settings import RaftSettings
 from tests.sim.story_cluster import StoryCluster
 from tests.sim.wire import Weather
 
@@ -64,7 +63,6 @@ def run(round_trip_ms, seeds=SEEDS):
     outcome = Outcome()
     for seed in seeds:
         lab = StoryCluster({"min.insync.replicas": "2"}, seed=seed)
-        lab.world.scenario = replace(lab.world.scenario, raft_heartbeat_ms=RaftSettings().append_entries_period_ms)
         lab.run(lambda lab: measure(lab, round_trip_ms, outcome))
     return outcome
 

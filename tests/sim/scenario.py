@@ -8,6 +8,7 @@ import random
 from dataclasses import dataclass, replace
 from typing import Final
 
+from controller.raft.settings import RaftSettings
 from tests.sim.schedule import FILE_FAULTS, Fault, FaultKind, LastingFault, Target, format_schedule
 from tests.sim.wire import Weather
 
@@ -220,7 +221,7 @@ class Scenario:
     #: The range of the pause between two changes of the voters, or None for no changes.
     voter_changes_s: tuple[float, float] | None = None
     #: What the leader of the controllers sends when it has nothing to say.
-    raft_heartbeat_ms: int = 100
+    raft_heartbeat_ms: int = RaftSettings().append_entries_period_ms
     #: Whether a script brings about unclean elections in a topic of its own.
     unclean_elections: bool = False
     stored: tuple[StoredPlan, ...] = ()
