@@ -43,21 +43,27 @@ help:            ## list the targets
 
 BUILD_INPUTS := pyproject.toml setup.py $(wildcard cluster/*.h cluster/*/*.[ch])
 
+# Also replaces an environment that an old Python has left, such as the 3.9 of macOS.
+CREATE_VENV = $(BIN)/python $(IS_SUPPORTED) 2>/dev/null || { $(PYTHON) $(IS_SUPPORTED) && $(PYTHON) -m venv --clear $(VENV); }
+PIP_INSTALL := $(BIN)/pip install --quiet --disable-pip-version-check
+
 # $(call install,ARGUMENTS OF PIP)
 define install
-	@# Replace an environment that an old Python has left, such as the 3.9 of macOS.
-	@$(BIN)/python $(IS_SUPPORTED) 2>/dev/null || { $(PYTHON) $(IS_SUPPORTED) && $(PYTHON) -m venv --clear $(VENV); }
-	@$(BIN)/pip install --quiet --disable-pip-version-check $(1)
+	@$(PIP_INSTALL) $(1)
 	@$(BIN)/python -m compileall -q -j 0 $(PACKAGES)
 	@touch $(VENV)/runtime $@
 endef
 
 $(VENV)/runtime: $(BUILD_INPUTS)
 	@echo "installing blumfeld into $(VENV) ..."
+	@$(CREATE_VENV)
 	$(call install,-e .)
 
 $(VENV)/development: $(BUILD_INPUTS) constraints.txt
 	@echo "installing blumfeld and the tools of development into $(VENV) ..."
+	@$(CREATE_VENV)
+	@# pip uses one processor. The next step installs, or reports, whatever has failed here.
+	@grep == constraints.txt | xargs -P 2 -n 45 $(PIP_INSTALL) --no-compile --no-deps >/dev/null 2>&1 || true
 	$(call install,--no-compile -c constraints.txt -e '.[dev]')
 
 $(DEFAULT_BUILD)/ready: pyproject.toml setup.py $(SOURCES)

@@ -23,7 +23,6 @@ def read(stored, isolation):
     ).split()
 
 
-@pytest.mark.promise
 def test_transactions_end_as_they_did_and_the_open_one_is_aborted(stored):
     assert read(stored, "read_uncommitted") == ["1", "2", "3", "x", "y", "4", "z"]
     producer = Producer({"bootstrap.servers": stored.bootstrap, "transactional.id": "open"})
@@ -36,7 +35,6 @@ def test_transactions_end_as_they_did_and_the_open_one_is_aborted(stored):
     ) == list("12345")
 
 
-@pytest.mark.promise
 def test_users_acls_and_quotas_are_there(stored):
     assert "alice" in run_command(stored, "user", "list")
     assert all(word in run_command(stored, "acl", "list") for word in ("User:alice", "orders", "billing"))

@@ -35,7 +35,6 @@ def check_records_and_groups(cluster):
     assert taken == ["5", "6", "7", "8", "9", "10"]
 
 
-@pytest.mark.promise
 def test_every_record_is_there_and_groups_resume(stored):
     check_records_and_groups(stored)
 

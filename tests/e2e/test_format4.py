@@ -29,7 +29,6 @@ def stored(tmp_path):
     check_logs(tmp_path)
 
 
-@pytest.mark.promise
 def test_every_record_is_there_and_no_deleted_one_also_after_new_writes_and_a_kill(stored):
     check_records(stored, RECORDS)
     assert [append(stored, *each) for each in (("events", "13"), ("trimmed", "12"), ("moved", "4"))] == [13, 12, 4]

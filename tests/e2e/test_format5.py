@@ -9,8 +9,6 @@ regenerate it: add another directory for another format.
 import shutil
 from pathlib import Path
 
-import pytest
-
 from tests.e2e.harness import check_logs, running_cluster, wait_for
 from tests.e2e.stored import append, check_records, numbered, run_command, stored_cluster
 
@@ -43,7 +41,6 @@ def test_every_record_is_there_after_new_writes_a_kill_and_a_restore_of_old_and_
     check_restore(cluster.local.directory / "store", tmp_path / "new", CONTINUED)
 
 
-@pytest.mark.promise
 def test_a_new_cluster_goes_on_from_the_store_alone(tmp_path):
     store = shutil.copytree(Path(__file__).parent / "format5/lab/store", tmp_path / "store")
     check_restore(store, tmp_path / "new", IN_STORE)

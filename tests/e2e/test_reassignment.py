@@ -2,8 +2,6 @@
 
 import functools
 
-import pytest
-
 from cluster.errors import ErrorCode
 from cluster.wire.messages.cluster_admin import (
     AlterPartitionReassignmentsRequest,
@@ -26,7 +24,6 @@ ROUNDS: tuple[tuple[dict[int, list[int]], int | None], ...] = (
 )
 
 
-@pytest.mark.promise
 def test_reassignment_under_load_loses_nothing(cluster: Cluster) -> None:
     cluster.create_topic(TOPIC, partitions=PARTITIONS, replicas=2)
     with Load(cluster.bootstrap, TOPIC, PARTITIONS) as load:

@@ -272,7 +272,6 @@ def test_a_worker_that_closes_leaves_its_group_though_the_coordinator_has_moved(
             cluster.start(coordinator)
 
 
-@pytest.mark.promise
 def test_a_new_leader_delivers_only_unaccepted_records_that_are_not_delayed(cluster):
     make_queue(cluster, "failover", 4, "blumfeld.share.retry.delay.ms=3600000")
     with worker(cluster, "failover") as consumer:

@@ -87,7 +87,6 @@ def on_terminal(answer, *arguments):
         return subprocess.run([*BLUMFELD, *arguments], stdin=stdin, capture_output=True, text=True, timeout=90)
 
 
-@pytest.mark.promise
 def test_records_come_back_after_a_retention_of_seven_milliseconds(lab):
     records, alter = fill(lab, "typo"), ("topic", "alter", "typo", "--set", "retention.ms=7")
     declined = on_terminal(b"n\n", *alter)
