@@ -269,7 +269,8 @@ class Producer(Facade[producer.Producer[SentKeyT, SentValueT]], Generic[SentKeyT
             if self._deferred:
                 deadline = None if timeout_ms is None else inner._cluster.deadline(timeout_ms)
                 timeout_s = None if timeout_ms is None else timeout_ms / 1000
-                _, waiting = await asyncio.wait(self._deferred, timeout=timeout_s)
+                with inner._sender.without_linger():
+                    _, waiting = await asyncio.wait(self._deferred, timeout=timeout_s)
                 if waiting:
                     raise timed_out(
                         "flush", f"records of callbacks are not queued after {timeout_ms} ms", "allow more time"

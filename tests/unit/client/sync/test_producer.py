@@ -191,7 +191,7 @@ def test_a_commit_waits_for_the_send_of_a_callback(fake, commits_explicitly):
 def test_a_flush_waits_for_an_earlier_send_of_a_callback(fake):
     fake.add_topic("audit")
     may_answer = asyncio.Event()
-    with sync.Producer(bootstrap_servers=fake.bootstrap_servers) as producer:
+    with sync.Producer(bootstrap_servers=fake.bootstrap_servers, linger_ms=60_000) as producer:
         delay_metadata(producer, "audit", may_answer)
         producer.send("orders", b"a", on_delivery=lambda *_: producer.send("audit", b"b"))
         producer.flush()
@@ -199,6 +199,7 @@ def test_a_flush_waits_for_an_earlier_send_of_a_callback(fake):
             with pytest.raises(ClientError, match="callbacks are not queued after 10 ms"):
                 producer.flush(timeout_ms=10)
         finally:
-            producer._thread.call(lambda: asyncio.get_running_loop().call_later(0.05, may_answer.set))
-        producer.flush()
+            # The flush must not let this record linger while it waits for the other.
+            producer.send("orders", b"c", on_delivery=lambda *_: may_answer.set())
+        producer.flush(timeout_ms=30_000)
         assert values(fake, "audit") == [b"b"]
