@@ -279,6 +279,10 @@ class ControllerRaft(SyncObj):  # type: ignore[misc]
         """Make the leader send AppendEntries in its next tick."""
         self._SyncObj__newAppendEntriesTime = 0.0
 
+    def postpone_append(self, at_ms: int) -> None:
+        """Make the leader send its next AppendEntries no earlier than `at_ms`, unless `append_now` is called."""
+        self._SyncObj__newAppendEntriesTime = max(self._SyncObj__newAppendEntriesTime, self._sources.seconds(at_ms))
+
     def next_index(self, peer: int) -> int:
         return int(self._SyncObj__raftNextIndex[_node(peer)])
 

@@ -22,8 +22,9 @@ class RaftSettings:
     #: Whether this voter's file forbids unclean elections by default. That is announced too.
     refuses_unclean_elections: bool = False
 
-    #: The interval of the leader's heartbeats, which are much of an idle cluster's work. Entries are sent at once.
-    append_entries_period_ms: int = 250
+    append_entries_period_ms: int = 100
+    #: The interval of heartbeats while all peers have the whole log, if that is longer. They are much of the idle work.
+    idle_period_ms: int = 250
     election_timeout_min_ms: int = 1000
     election_timeout_max_ms: int = 2000
     #: Range of the random delay before the first election after startup.
@@ -71,7 +72,8 @@ class RaftSettings:
     transfer_timeout_ms: int = 500
 
     def __post_init__(self) -> None:
-        assert 3 * self.append_entries_period_ms < self.election_timeout_min_ms < self.election_timeout_max_ms
+        assert 3 * max(self.append_entries_period_ms, self.idle_period_ms) < self.election_timeout_min_ms
+        assert self.election_timeout_min_ms < self.election_timeout_max_ms
         assert 0 < self.boot_election_min_ms <= self.boot_election_max_ms
         assert 0 < self.fast_election_min_ms <= self.fast_election_max_ms <= self.election_timeout_max_ms
         assert 0 < self.in_flight_max <= self.waiting_max

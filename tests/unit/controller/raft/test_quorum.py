@@ -680,7 +680,7 @@ def test_a_controller_at_the_address_of_a_former_voter_is_not_taken_for_it():
         await asyncio.sleep(3)
         states = {state.voter_id: state for state in (await cluster.leader()).voter_states()}
         assert states[3].silent_ms is None
-        assert states[4].behind_ms < 2 * SETTINGS.append_entries_period_ms
+        assert states[4].behind_ms < 2 * SETTINGS.idle_period_ms
         assert not process.quorum.is_joining
 
     scenario(1, story)
@@ -704,6 +704,42 @@ def test_a_voter_without_file_descriptors_verifies_its_files_later(caplog, monke
 def slow_down(cluster, node_ids, sync_s):
     for node_id in node_ids:
         cluster.disks[node_id].sync_s = sync_s
+
+
+async def longest_silence_ms(leader, duration_s):
+    """Return the longest time that the leader goes without a response of its first follower, sampled every 10 ms."""
+    silences_ms = []
+    for _ in range(100 * duration_s):
+        await asyncio.sleep(0.01)
+        silences_ms.append(next(each.silent_ms for each in leader.voter_states() if each.voter_id != leader.node_id))
+    return max(silences_ms)
+
+
+def test_only_a_complete_and_idle_quorum_has_fewer_heartbeats():
+    async def story(cluster):
+        leader = await cluster.leader()
+        await asyncio.sleep(1)
+        assert 200 < await longest_silence_ms(leader, 1) <= 260
+        await cluster.kill(max(cluster.voters.keys() - {leader.node_id}))
+        await asyncio.sleep(1)
+        assert await longest_silence_ms(leader, 1) <= 110
+
+    scenario(3, story)
+
+
+def test_a_sync_that_is_shorter_than_an_idle_heartbeat_is_announced():
+    """Several such syncs in a row, as for a snapshot, would otherwise be longer than the election timeout."""
+
+    async def story(cluster):
+        leader = await cluster.leader()
+        await asyncio.sleep(1)
+        sent, send = [], leader._transport.send
+        leader._transport.send = lambda outbox: (sent.extend(m for each in outbox.values() for m in each), send(outbox))
+        slow_down(cluster, [leader.node_id], 0.2)
+        await leader.propose(b"a", 1000)
+        assert any(message.HasField("waiting_for_disk") for message in sent)
+
+    scenario(3, story)
 
 
 @pytest.mark.long
