@@ -164,7 +164,11 @@ def test_the_dashboard_has_data_and_alerts_fire_while_a_node_is_dead(monitored, 
 def test_a_failover_is_explained_by_any_broker_after_all_nodes_have_restarted(monitored):
     cluster, _, _ = monitored
     cluster.wait_full_isr("orders")
-    leader, before_ms = cluster.leader("orders"), time.time_ns() // 1_000_000
+    # An automatic election would move any other leader, possibly just before the kill.
+    with Admin(bootstrap_servers=cluster.bootstrap) as admin:
+        leader = admin.describe_topics(["orders"])["orders"].partitions[0].replicas[0]
+    wait_for(lambda: cluster.leader("orders") == leader or None, "the preferred leader")
+    before_ms = time.time_ns() // 1_000_000
     cluster.kill(leader)
     survivor = f"127.0.0.1:{cluster.node(leader % 3 + 1).port}"
     wait_for(
