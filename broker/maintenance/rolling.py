@@ -3,14 +3,16 @@
 from typing import Final
 
 from broker.log.partition_log import PartitionLog
-from cluster.metadata.topic_names import INTERNAL_TOPICS
+from cluster.metadata.topic_names import INTERNAL_TOPICS, SCHEMAS
 
 #: No log is rolled for less space than this.
 ROLL_BYTES_MIN: Final = 64 * 1024
 #: With more free space than this, even the largest segment takes no needed space.
 AMPLE_BYTES: Final = 4 * 2**31
-#: No log of a coordinator is rolled for its loading with less than this, which loads in about 40 ms.
+#: No log is rolled for its loading with less than this, which loads in about 40 ms.
 LOADING_BYTES_MIN: Final = 2**20
+#: A new coordinator or registry reads all of such a log, and so does each export of the schemas to the object store.
+_LOADED_WHOLE: Final = frozenset((*INTERNAL_TOPICS, SCHEMAS))
 #: On a disk that is short of space, a log is rolled if its active segment is this part of it.
 _SHORT_RATIO: Final = 0.1
 
@@ -26,12 +28,12 @@ def is_old(log: PartitionLog) -> bool:
 
 
 def delays_loading(log: PartitionLog) -> bool:
-    """Return whether most of a coordinator's log is in the active segment, all of which a new leader would read.
+    """Return whether most of a log that is loaded whole is in the active segment, which compaction leaves alone.
 
     Differs from Kafka, which rolls these logs only by segment.bytes and segment.ms.
     """
     size = log.segments.active.size
-    return size >= LOADING_BYTES_MIN and log.partition.topic in INTERNAL_TOPICS and 2 * size > log.size_bytes
+    return size >= LOADING_BYTES_MIN and log.partition.topic in _LOADED_WHOLE and 2 * size > log.size_bytes
 
 
 def takes_needed_space(log: PartitionLog, free_bytes: int, *, is_short: bool, is_full: bool) -> bool:

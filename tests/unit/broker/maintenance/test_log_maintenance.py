@@ -164,8 +164,8 @@ def test_a_dirty_log_is_compacted_and_the_progress_is_checkpointed(tmp_path: Pat
     run(scene)
 
 
-@pytest.mark.parametrize("topic", [*sorted(INTERNAL_TOPICS), "t"])
-def test_only_the_logs_of_coordinators_are_compacted_before_a_segment_is_full(tmp_path, topic):
+@pytest.mark.parametrize("topic", [*sorted(INTERNAL_TOPICS), "_schemas", "t"])
+def test_only_logs_that_are_loaded_whole_are_compacted_before_a_segment_is_full(tmp_path, topic):
     async def scene():
         house = House(tmp_path, BrokerProperties.of(SETTINGS | {"log.segment.bytes": str(2**30)}), topic)
         task, sizes = asyncio.ensure_future(house.keeper.compactor.run()), []
