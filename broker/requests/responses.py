@@ -52,11 +52,6 @@ class ClientSoftware:
     def __init__(self) -> None:
         self.name = ""
 
-    @property
-    def may_be_librdkafka(self) -> bool:
-        """librdkafka always sends a name, but the program that wraps it chooses which."""
-        return self.name not in OTHER_CLIENTS
-
 
 class RequestContext(NamedTuple):
     """The sender of a request, and the request's version."""
@@ -79,6 +74,11 @@ class RequestContext(NamedTuple):
     software: ClientSoftware | None = None
     #: Closes the connection once its requests have their responses. None for requests from other brokers.
     close: Callable[[], None] | None = None
+
+
+def may_be_librdkafka(context: RequestContext) -> bool:
+    """librdkafka always sends a name, but the program that wraps it chooses which."""
+    return context.software is not None and context.software.name not in OTHER_CLIENTS
 
 
 @value_class(frozen=True, slots=True)

@@ -17,7 +17,7 @@ from typing import Any, Final
 
 from broker.api.guards.common import map_response
 from broker.requests.registry import Handle
-from broker.requests.responses import CloseCallbacks, HandlerResult, RequestContext
+from broker.requests.responses import CloseCallbacks, HandlerResult, RequestContext, may_be_librdkafka
 from cluster.diagnostics.rate_limited_log import RateLimitedLog
 from cluster.metadata.topic_names import CONSUMER_OFFSETS
 from cluster.seams import Clock, Timer
@@ -63,7 +63,7 @@ class MissingOffsets:
     ) -> HandlerResult[Any]:
         name, callbacks = request.transactional_id, context.close_callbacks
         is_new = name not in self._watched and len(self._watched) < TRANSACTIONS_MAX
-        if not is_new or callbacks is None or context.software is None or not context.software.may_be_librdkafka:
+        if not is_new or callbacks is None or not may_be_librdkafka(context):
             return handle(request, context)
         unanswered = self._watched[name] = None, callbacks
         callbacks[self, name] = partial(self._forget, name)
