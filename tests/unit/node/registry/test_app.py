@@ -1,7 +1,9 @@
 """The REST API on a topic in memory: metadata, rule sets, aliases, contexts, imports and the cap on processor time."""
 
 import asyncio
+import gc
 import json
+import weakref
 from types import SimpleNamespace
 
 import pytest
@@ -207,6 +209,65 @@ def test_after_a_start_version_1000_needs_no_more_parsing_than_version_10(name, 
     assert counts[0] == counts[1]
     # The history is not in the canonical spelling.
     assert subject.look_up(content(980), deleted=False).version == 980
+
+
+@pytest.fixture
+def parsed(monkeypatch):
+    """A weak reference to each schema that was parsed."""
+    parse, references = format.parse, []
+
+    def noted(*arguments, **options):
+        schema = parse(*arguments, **options)
+        references.append(weakref.ref(schema))
+        return schema
+
+    monkeypatch.setattr(format, "parse", noted)
+    return references
+
+
+def numbered(number):
+    return json.dumps({"type": "record", "name": "R", "doc": str(number), "fields": []})
+
+
+@pytest.mark.parametrize("name", ["same", "s{}"])
+@pytest.mark.parametrize("fate", ["deleted", "never registered"])
+def test_the_parsed_schemas_of_absent_subjects_are_forgotten(call, parsed, fate, name):
+    for number in range(100):
+        subject, text = f"/subjects/{name.format(number)}", numbered(f"{number:1000}")
+        if fate == "deleted":
+            for _ in range(2):
+                assert call(f"POST {subject}/versions", schema=text)["id"] == number + 1
+            assert call(f"DELETE {subject}") == call(f"DELETE {subject}?permanent=true") == [1]
+        else:
+            assert call(f"POST /compatibility{subject}/versions", schema=text)["is_compatible"]
+    gc.collect()
+    assert sum(each() is not None for each in parsed) < 50 < len(parsed)
+
+
+def test_a_large_schema_is_not_parsed_again_for_each_new_subject(call, parsed):
+    for number in range(10):
+        assert call(f"POST /subjects/s{number}/versions", schema=numbered(30_000 * "x"))["id"] == 1
+    assert len(parsed) <= 3
+
+
+def test_the_parsed_schemas_of_a_subject_stay_while_others_come_and_go(call, parsed):
+    call("PUT /config/lasting", compatibility="FULL_TRANSITIVE")
+    for number in range(30):
+        call("POST /subjects/lasting/versions", schema=numbered(f"{number:1000}"))
+
+    def parses_for_a_check():
+        before = len(parsed)
+        assert call("POST /compatibility/subjects/lasting/versions", schema=numbered("new"))["is_compatible"]
+        return len(parsed) - before
+
+    parses_for_a_check()
+    stored = [call(f"GET /schemas/ids/{id}")["schema"] for id in range(1, 31)]
+    for text in stored:
+        # A refused registration uses the results that the lasting subject needs.
+        assert call("POST /subjects/absent/versions", schema=text, version=2) == 42201
+    for number in range(30, 230):
+        assert call("POST /compatibility/subjects/absent/versions", schema=numbered(f"{number:1000}"))["is_compatible"]
+    assert parses_for_a_check() == 0
 
 
 @pytest.mark.parametrize("query", ["", "?normalize=true"])
