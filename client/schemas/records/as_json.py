@@ -4,10 +4,11 @@ import time
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Final, NamedTuple
 
 from client.schemas.records.codec import Codec, log_warning
-from client.schemas.records.codec_factory import codec_of
+from client.schemas.records.codec_factory import SharedCodecs, codec_of
 from client.schemas.records.wire import id_prefix, split_id
 from client.schemas.registry import SchemaRegistry, SchemaRegistryError, SchemaVersion, context_of
 from cluster.records.record import Headers
@@ -66,11 +67,11 @@ class JsonDecoder:
         uses_avro_encoding: bool = False,
         protobuf_names: str = "schema",
     ) -> None:
-        self._protobuf_names = protobuf_names
-        self._uses_avro_encoding = uses_avro_encoding
         self._registry = registry
         self._field = field
-        self._warn = warn
+        self._codecs = SharedCodecs(
+            partial(codec_of, warn=warn, uses_avro_encoding=uses_avro_encoding, protobuf_names=protobuf_names)
+        )
         self._known: dict[_Key, _Known] = {}
         #: (time, key, reason), oldest first. The key is None if the registry has failed as a whole.
         self._failures: deque[tuple[float, _Key | None, str]] = deque()
@@ -135,14 +136,7 @@ class JsonDecoder:
             raise ValueError(f"schema {schema_id} was not looked up, because many other ids are unknown")
         try:
             entry = self._registry.find(schema_id, subject)
-            imports = self._registry.imports(entry.schema, entry.subject)
-            codec = codec_of(
-                entry.schema,
-                imports,
-                warn=self._warn,
-                uses_avro_encoding=self._uses_avro_encoding,
-                protobuf_names=self._protobuf_names,
-            )
+            codec = self._codecs.of(entry.schema, self._registry.imports(entry.schema, entry.subject))
         except (SchemaRegistryError, ValueError) as error:
             is_general = False
             if isinstance(error, SchemaRegistryError) and error.status != 404:

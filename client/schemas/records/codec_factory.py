@@ -1,10 +1,13 @@
 """Makes the codec for a schema. A format's library is imported when its first codec is made."""
 
 from collections.abc import Callable, Mapping
+from typing import Final
 
 from client.schemas.format import InvalidSchema
 from client.schemas.records.codec import Codec, log_warning
 from client.schemas.registry import SchemaText
+
+_SHARED_MAX: Final = 100
 
 
 def codec_of(
@@ -36,3 +39,21 @@ def codec_of(
 
         return JsonCodec(schema.text, imports)
     raise InvalidSchema(f"the schema type {schema.schema_type[:40]!r} is unknown")
+
+
+class SharedCodecs:
+    """Gives topics with the same schema one codec, which takes about fifty times the size of the schema's text."""
+
+    def __init__(self, make: Callable[[SchemaText, Mapping[str, str]], Codec] = codec_of) -> None:
+        self._make = make
+        self._codecs: dict[tuple[str, str, tuple[tuple[str, str], ...]], Codec] = {}
+
+    def of(self, schema: SchemaText, imports: Mapping[str, str]) -> Codec:
+        """Raises ValueError."""
+        key = (schema.schema_type, schema.text, tuple(imports.items()))
+        if (codec := self._codecs.get(key)) is None:
+            if len(self._codecs) >= _SHARED_MAX:
+                # Threads may share this object, and could evict the same entry. Callers keep the codecs that they have.
+                self._codecs.clear()
+            codec = self._codecs[key] = self._make(schema, imports)
+        return codec

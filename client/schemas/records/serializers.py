@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar, cast, overload
 
 from client.schemas.records.codec import Codec
-from client.schemas.records.codec_factory import codec_of
+from client.schemas.records.codec_factory import SharedCodecs, codec_of
 from client.schemas.records.wire import id_prefix, split_id
 from client.schemas.registry import SchemaReference, SchemaRegistry, SchemaText, context_of
 from client.serializers import SerializationContext
@@ -43,6 +43,7 @@ class _RegistrySerializer:
         self._given: SchemaText | None = None
         self._writers: dict[str, tuple[bytes, Codec]] = {}
         self._readers: dict[tuple[str, int | str], Codec] = {}
+        self._codecs = SharedCodecs()
 
     def _set_schema(self, schema: str | Mapping[str, Any] | None, references: Sequence[SchemaReference]) -> None:
         if schema is not None:
@@ -84,7 +85,7 @@ class _RegistrySerializer:
             owner, _, _, schema = self._registry.find(schema_id, subject)
             if schema.schema_type != self._type:
                 raise ValueError(f"the type of schema {schema_id} is {schema.schema_type}, not {self._type}")
-            self._readers[subject, schema_id] = codec_of(schema, self._registry.imports(schema, owner))
+            self._readers[subject, schema_id] = self._codecs.of(schema, self._registry.imports(schema, owner))
         return self._readers[subject, schema_id]
 
 
