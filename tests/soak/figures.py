@@ -39,7 +39,9 @@ class Figures:
             assert process.is_running(), f"{name} has ended"
             processor_ms = 1000 * sum(process.cpu_times()[:2])
             sample[name, PROCESSOR], self._processor_ms[name] = processor_ms - self._processor_ms[name], processor_ms
-            sample[name, MEMORY] = process.memory_info().rss / 1e6
+            # The kernel drops unused pages of libraries at any time, which would hide a leak of the same size.
+            memory = process.memory_info()
+            sample[name, MEMORY] = (memory.rss - memory.shared) / 1e6
             sample[name, DESCRIPTORS] = process.num_fds()
             sample[name, THREADS] = process.num_threads()
         return sample

@@ -15,6 +15,10 @@ def test_steady_growth_is_found(quantity):
     assert growing(quantity, lambda index: 100 + index / 4) == ["leaky"]
 
 
+def test_a_leak_of_4_kb_a_round_is_found_in_two_hours_whatever_the_size_of_the_process():
+    assert growing(MEMORY, lambda index: 100 + 0.004 * index, rounds=2300) == ["leaky"]
+
+
 def test_growth_is_found_below_periodic_cleanups():
     assert growing(DESCRIPTORS, lambda index: 100 + index / 4 + 10 * (index % 20)) == ["leaky"]
 
@@ -26,7 +30,7 @@ def test_growth_is_found_below_periodic_cleanups():
         pytest.param(lambda index: 100 + 10 * (index % 20), id="periodic cleanups"),
         pytest.param(lambda index: 200 if index > 480 else 100, id="one step"),
         pytest.param(lambda index: index**2 if index % 50 == 0 else 100, id="outliers"),
-        pytest.param(lambda index: 100 + index / 100, id="within the tolerance"),
+        pytest.param(lambda index: 100 + index / 200, id="within the tolerance"),
         pytest.param(lambda index: 1000 - index, id="shrinking"),
     ],
 )

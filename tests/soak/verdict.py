@@ -15,7 +15,7 @@ MEMORY, DESCRIPTORS, THREADS, FILES, SERIES, PROCESSOR = (
 )
 #: For each quantity, the rise that is tolerated: a fraction of the first level, and at least an amount.
 TOLERANCES = {
-    MEMORY: (0.05, 2),
+    MEMORY: (0, 2),
     DESCRIPTORS: (0.1, 8),
     THREADS: (0.1, 4),
     FILES: (0.1, 20),
