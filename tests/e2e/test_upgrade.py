@@ -20,7 +20,7 @@ from tests.e2e.secured import lay_out
 from tests.e2e.test_testing_page import run
 from tests.e2e.test_voters import served_nodes
 
-LAST_RELEASE = "7130bec7"
+LAST_RELEASE = "f6b735bd"
 #: The last release with earlier rules of the controllers, and whose brokers do not exchange their settings.
 FORMAT_6_RELEASE = "7c1be59"
 #: The release that introduced data format 3.
