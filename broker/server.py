@@ -31,12 +31,14 @@ from broker.maintenance.notices import find_notices
 from broker.maintenance.repair.loop import LogRepair
 from broker.maintenance.repair.scrubber import Scrubber
 from broker.maintenance.segment_keeper import SegmentKeeper
+from broker.maintenance.setup_notices import SetupNotices
 from broker.metadata.controller_link import ControllerLink
 from broker.metadata.failover import FailoverTracker
 from broker.metadata.link.addresses import ControllerAddresses
 from broker.metadata.link.context import BrokerIdentity, LinkSettings
 from broker.metadata.link.discovery import discover_cluster_id, wait_until_joined
 from broker.metadata.live_properties import LiveProperties
+from broker.metadata.setup import register_setup, setup_of
 from broker.metrics.cluster_metrics import cluster_metrics
 from broker.metrics.node_metrics import damage_metrics, network_metrics, replica_metrics
 from broker.metrics.offset_reports import OffsetReports
@@ -246,10 +248,13 @@ class BrokerServer:
             previous_broker_epoch=-1 if logs.previous_broker_epoch is None else logs.previous_broker_epoch,
             directory_id=logs.meta.directory_id,
             founding_id=logs.meta.founding_id,
+            setup=setup_of(self._config.properties),
         )
         self._assemble(logs, deleted_records, identity)
         assert self._link is not None, "_assemble creates the link"
         self._link.start()
+        if identity.setup is not None:
+            self._spawner.spawn(register_setup(self._link, identity, self._clock), "setup")
         await self._link.wait_unfenced(UNFENCE_TIMEOUT_MS)
         self._connections.start()
         for listener in self._listeners:
@@ -501,6 +506,7 @@ class BrokerServer:
             clock=clock,
         )
         self._tiering = self._build_tiering(replicas, link, repair, witnesses, coordinator_apis)
+        setup = SetupNotices(config.node_id, config.properties)
         self._apis = build_apis(
             broker_id=config.node_id,
             replicas=replicas,
@@ -527,7 +533,7 @@ class BrokerServer:
             store_wait_ms=lambda: self._live.integer("remote.fetch.max.wait.ms"),
             host_clock=clock.host,
             notices=lambda: find_notices(
-                replicas, witnesses, peers, self._live, has_no_inodes=maintenance.has_no_inodes
+                replicas, witnesses, peers, self._live, setup, has_no_inodes=maintenance.has_no_inodes
             ),
         )
         self._offset_reports = OffsetReports(
@@ -554,7 +560,7 @@ class BrokerServer:
         for name, task in (
             ("group-commit", group_commit.run()),
             ("sync-states", replicas.sync_states.run(flusher)),
-            ("periodic-views", polling.run_periodic_rounds(witnesses.warnings)),
+            ("periodic-views", polling.run_periodic_rounds(lambda: witnesses.warnings() + setup.for_log(link.image))),
             ("quick-views", polling.run_quick_rounds()),
             ("controller-silence", polling.watch_controllers(link.heartbeat_overdue_ms, redirects.check)),
             ("isr", isr_updater.run()),

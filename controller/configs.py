@@ -34,6 +34,7 @@ from controller.decision import (
     with_cause,
 )
 from controller.elections import PartitionChanges, eligibility_of
+from controller.file_defaults import after_broker_start, after_client_change
 from controller.mirrors import check_mirror_change
 from controller.remote_logs import records_for_config
 
@@ -55,15 +56,23 @@ def decide_replace_configs(context: Context, command: ReplaceConfigs) -> Decisio
     return _decide(context, requests, command.validate_only)
 
 
+def follow_files(context: Context, broker_id: int) -> list[CausedRecord]:
+    """Return the records that give the cluster the defaults of the brokers' files when this broker enters service."""
+    old = context.image.recorded_values(ResourceType.BROKER, "")
+    new = after_broker_start(context, old, broker_id)
+    records = _config_records(ResourceType.BROKER, "", old, new, f"broker {broker_id} started with its present file")
+    return records + _partition_changes(context, records)
+
+
 class _Incremental:
     """Computes new values by applying incremental changes. Raises KafkaError at the first invalid change."""
 
     def __init__(self, changes: tuple[ConfigChange, ...]) -> None:
         self._changes = changes
+        self.keys = [change.key for change in changes]
 
     def values(self, rules: int, kind: ResourceType, old: Mapping[str, str]) -> dict[str, str]:
-        keys = [change.key for change in self._changes]
-        if len(keys) > CHANGES_MAX or len(set(keys)) < len(keys):
+        if len(self.keys) > CHANGES_MAX or len(set(self.keys)) < len(self.keys):
             raise KafkaError(ErrorCode.INVALID_REQUEST, "the request has a duplicate key or too many keys")
         new = dict(old)
         for change in self._changes:
@@ -88,10 +97,11 @@ class _Replacement:
 
     def __init__(self, replacement: ConfigReplacement) -> None:
         self._replacement = replacement
+        self.keys = [config.key for config in replacement.configs]
 
     def values(self, rules: int, kind: ResourceType, old: Mapping[str, str]) -> dict[str, str]:
         configs = self._replacement.configs
-        if len(configs) > CHANGES_MAX or len({config.key for config in configs}) < len(configs):
+        if len(configs) > CHANGES_MAX or len(set(self.keys)) < len(configs):
             raise KafkaError(ErrorCode.INVALID_REQUEST, "the request has a duplicate key or too many keys")
         new = {}
         for config in configs:
@@ -135,6 +145,8 @@ def _decide(
             new = request.values(rules, kind, old)
             if kind is ResourceType.TOPIC and rules >= V0_6.rules:
                 new = {**context.image.mirror_state(name), **new}
+            if kind is ResourceType.BROKER and not name:
+                new = after_client_change(context, old, new, request.keys)
             if new != old:
                 check_consistency(rules, kind, new)
             _check_min_insync(kind, name, old, new)
@@ -142,7 +154,7 @@ def _decide(
             if kind is ResourceType.TOPIC and (topic := context.image.topic(name)) is not None:
                 check_mirror_change(topic, old, new)
                 records += records_for_config(topic, old, new)
-            records += _config_records(kind, name, old, new)
+            records += _config_records(kind, name, old, new, "a client changed the config")
         except KafkaError as error:
             result = AlteredConfigs(
                 resource_type=kind, resource_name=name, error_code=error.code, error_message=error.message
@@ -199,12 +211,12 @@ def _check_balancing(
 
 
 def _config_records(
-    kind: ResourceType, name: str, old: Mapping[str, str], new: Mapping[str, str]
+    kind: ResourceType, name: str, old: Mapping[str, str], new: Mapping[str, str], event: str
 ) -> list[CausedRecord]:
     return [
         with_cause(
             ConfigRecord(resource_type=kind, resource_name=name, key=key, value=new.get(key)),
-            "a client changed the config",
+            event,
         )
         for key in sorted({*old, *new})
         if old.get(key) != new.get(key)

@@ -51,6 +51,7 @@ from cluster.metadata.results import AppliedCommand, CommandFailed
 from cluster.metadata.serde import codec
 from cluster.seams import Clock, Net, NotLeader, Quorum, UnknownOutcome, VoterState
 from controller.broker_progress import BrokerProgress
+from controller.decision import MIN_INSYNC_REPLICAS, cluster_config_int
 from controller.metadata_log import MetadataLog
 from controller.proposals import Proposer, TooManyInFlight
 from controller.sessions import Sessions
@@ -211,8 +212,20 @@ class ControllerService:
         for task in self._tasks:
             task.activate(self._log.image)
         log.info("controller %d is now active, as the leader of term %d", self._quorum.node_id, term)
+        self._name_overridden_default()
         await self._announce()
         return True
+
+    def _name_overridden_default(self) -> None:
+        """A node with a broker leaves this to its broker."""
+        image, own = self._log.image, self._proposer.min_insync_replicas
+        used = cluster_config_int(image, MIN_INSYNC_REPLICAS, own)
+        if own > used and self._quorum.node_id not in image.brokers:
+            log.warning(
+                "this controller's file has %(line)s, but the cluster uses %(used)d -> to change that, run: "
+                "blumfeld cluster config --set %(line)s",
+                {"line": f"{MIN_INSYNC_REPLICAS}={own}", "used": used},
+            )
 
     async def _announce(self) -> None:
         """Record in the history of decisions that this controller is active."""

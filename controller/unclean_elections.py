@@ -14,9 +14,10 @@ from cluster.ids import TopicIdPartition, TopicPartition
 from cluster.metadata.commands import ElectionType, ElectLeaders
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.log_ends import BrokerLogs, LogReport
+from cluster.metadata.lost_disks import waits_for_nothing
 from cluster.metadata.messages import Heartbeat
 from cluster.metadata.records import NO_LEADER
-from cluster.metadata.releases import V0_3, V0_7
+from cluster.metadata.releases import V0_3, V0_7, V0_10
 from cluster.seams import Clock, NotLeader, UnknownOutcome
 from cluster.tasks.wakeup import Wakeup
 from controller.crash_elections import awaited_replicas
@@ -36,6 +37,7 @@ PAUSE_MS: Final = 20
 PROPOSAL_TIMEOUT_MS: Final = 2000
 _UNCLEAN_ALLOWED: Final = f"no in-sync replica is alive, and {UNCLEAN_ELECTION} is true"
 _ALL_CRASHED: Final = "the replicas are back after a crash"
+_ALL_LOST: Final = "records are lost, because the in-sync replicas had their directories on no volume"
 _WAITING: Final = (
     "%d partitions, such as %s/%d, stay without a leader, because brokers %s may have acknowledged records that no "
     "live replica has: start these brokers, or accept a possible loss with `blumfeld topic elect TOPIC --unclean`"
@@ -124,6 +126,8 @@ class UncleanElections:
             elif not has_active_candidate:
                 # The whole cluster may be stopping, which must not cause an unclean election.
                 continue
+            elif image.supports(V0_10.level) and waits_for_nothing(image, partition):
+                due.setdefault(_ALL_LOST, []).append(key)
             elif unclean_election_allowed(image, topic.name, self._allowed_by_default()):
                 ends_ms = self._electable_since_ms[key] + MISSING_REPLICAS_WAIT_MS
                 if len(candidates) < len(partition.replicas) and now_ms < ends_ms:

@@ -10,6 +10,7 @@ from broker.agreement.settings import SAME_VALUE_CURE
 from broker.agreement.witnesses import Witnesses
 from broker.clocks import AgreedTime
 from broker.log.partition_log import PartitionLog
+from broker.maintenance.setup_notices import SetupNotices
 from broker.peer_state.table import PeerTable
 from broker.replication.manager import ReplicaManager
 from broker.replication.partition import Partition
@@ -45,6 +46,7 @@ def find_notices(
     witnesses: Witnesses,
     peers: PeerTable,
     properties: BrokerProperties,
+    setup: SetupNotices,
     *,
     has_no_inodes: bool,
 ) -> Steps[list[Notice]]:
@@ -63,7 +65,8 @@ def find_notices(
         f"the disk of broker {broker_id} has no inodes left for new files",
         "delete topics or other files on that file system, or move the broker to one with more inodes",
     )
-    return [*links, *differences, *overdue, *[inodes] * has_no_inodes]
+    of_setup = map(Notice._make, setup.for_status(replicas.image))
+    return [*links, *differences, *of_setup, *overdue, *[inodes] * has_no_inodes]
 
 
 def _find_overdue(

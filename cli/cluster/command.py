@@ -101,10 +101,11 @@ def remove(broker: int, throttle: int, reduce_replicas: bool, target: Target) ->
 @_DRY_RUN
 @target_options
 def give_up(brokers: tuple[int, ...], dry_run: bool, target: Target) -> None:
-    """End the wait of all partitions for brokers that will not return.
+    """End the wait of all partitions for brokers or disks that will not return.
 
     Each partition without a leader, also of the internal topics, gets an unclean election, unless another of its
-    replicas is down too. Records that only these brokers had are lost.
+    replicas is down too. Records that only these brokers had are lost. Name a running broker if it has come back with
+    another disk.
 
     \b
       blumfeld cluster give-up 3 --dry-run

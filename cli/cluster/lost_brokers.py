@@ -1,4 +1,4 @@
-"""Implements `cluster give-up`: unclean elections for all partitions that wait for brokers which will not return."""
+"""Implements `cluster give-up`: unclean elections for all partitions that wait for lost brokers or lost disks."""
 
 import asyncio
 from collections.abc import Collection, Sequence
@@ -29,11 +29,10 @@ async def give_up(target: Target, brokers: Collection[int], *, dry_run: bool) ->
         if is_outage(await use_current_broker(admin, target.timeout_ms)):
             raise CommandFailed("no election is possible without an active controller -> start a majority of them")
         cluster = await admin.describe_cluster()
-        if running := [each.node_id for each in cluster.brokers if each.node_id in brokers]:
-            raise CommandFailed(f"broker {running[0]} is running -> name only brokers that will not return")
+        running = {each.node_id for each in cluster.brokers}.intersection(brokers)
         topics = await admin.list_topics(internal=True)
         known = {broker for topic in topics for each in topic.partitions.values() for broker in each.replicas}
-        if unknown := sorted(set(brokers) - known - {each.node_id for each in cluster.fenced}):
+        if unknown := sorted(set(brokers) - known - running - {each.node_id for each in cluster.fenced}):
             raise CommandFailed(f"broker {unknown[0]} is not in the cluster -> see blumfeld cluster status")
         outlooks = await read_outlooks(
             admin,
@@ -44,6 +43,11 @@ async def give_up(target: Target, brokers: Collection[int], *, dry_run: bool) ->
                 if not set(brokers).isdisjoint(each.replicas)
             },
         )
+        if idle := running.difference(*(each.replicas for each in outlooks if can_go_on(each, brokers))):
+            raise CommandFailed(
+                f"broker {min(idle)} is running, and no partition waits only for its former disk -> name only brokers "
+                "that will not return, or that have lost their disks"
+            )
         echo(format_summary(outlooks, brokers))
         if dry_run:
             echo("nothing was changed (--dry-run)", err=True)
@@ -52,9 +56,12 @@ async def give_up(target: Target, brokers: Collection[int], *, dry_run: bool) ->
         errors = await _elect(admin, due)
     if elected := len(due) - len(errors):
         echo(f"elected leaders for {count(elected, 'partition')}")
-    lost = min(brokers)
-    echo(f"next, start a node with an empty disk as broker {lost}, or: blumfeld cluster remove {lost}")
-    echo(f"  add --reduce-replicas if no broker is spare; if the node was a controller: blumfeld quorum remove {lost}")
+    if (lost := min(set(brokers) - running, default=None)) is not None:
+        echo(f"next, start a node with an empty disk as broker {lost}, or: blumfeld cluster remove {lost}")
+        echo(
+            f"  add --reduce-replicas if no broker is spare; if the node was a controller: "
+            f"blumfeld quorum remove {lost}"
+        )
     fail_on_errors(errors)
     if len(due) < len(outlooks):
         raise CommandFailed(f"still without a leader: {count(len(outlooks) - len(due), 'partition')}")
@@ -74,7 +81,8 @@ def format_summary(outlooks: Sequence[Outlook], brokers: Collection[int]) -> str
     if due := [each for each in outlooks if can_go_on(each, brokers)]:
         topics = count(len({each.partition.topic for each in due}), "topic")
         lines.append(f"elects: the most complete live replica of {count(len(due), 'partition')} in {topics}")
-        lines.append(f"loses: any records that only {names} had; their number is unknown")
+        holder = f"a former disk of {names}" if all(len(each.up) == len(each.replicas) for each in due) else names
+        lines.append(f"loses: any records that only {holder} had; their number is unknown")
         losses = [f"{_label(each)} ({count(lost, 'offset')})" for each in due if (lost := each.known_loss)]
         if losses:
             lines.append(f"loses at least, as groups or other replicas show: {_listing(losses)}")
@@ -88,7 +96,7 @@ def format_summary(outlooks: Sequence[Outlook], brokers: Collection[int]) -> str
     if gone := [each for each in blocked if set(brokers).issuperset(each.replicas)]:
         lines.append(
             f"leaves without any replica: {_listing(list(map(_label, gone)))} -> start a node with that id and an "
-            "empty disk, then run blumfeld topic elect TOPIC --unclean"
+            "empty disk, then run this command again"
         )
     return "\n".join(lines)
 

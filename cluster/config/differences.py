@@ -83,7 +83,7 @@ OWN_KEYS: Final[Mapping[str, str]] = {
         blumfeld.node.port controller.quorum.voters controller.quorum.bootstrap.servers
         controller.quorum.auto.join.enable log.dirs log.dir metadata.log.dir blumfeld.base.dir blumfeld.readiness.file
         blumfeld.metrics.listener blumfeld.metrics.series.max blumfeld.registry.listener blumfeld.registry.client.config
-        blumfeld.http.allowed.hosts blumfeld.rest.* blumfeld.log.format
+        blumfeld.http.allowed.hosts blumfeld.rest.* blumfeld.log.format blumfeld.log.dir.ephemeral
     """,
     "The key protects the node or switches a feature off. No other node may weaken it, so a wrong value refuses.": """
         ssl.* sasl.* blumfeld.sasl.plain.users security.inter.broker.protocol security.providers principal.builder.class
@@ -101,6 +101,7 @@ OWN_KEYS: Final[Mapping[str, str]] = {
         transaction.state.log.segment.bytes offsets.topic.num.partitions offsets.topic.replication.factor
         offsets.topic.segment.bytes share.coordinator.state.topic.* blumfeld.remote.copies.mark
         blumfeld.restore.unfinished blumfeld.balance.joined.brokers blumfeld.balance.drained.brokers
+        blumfeld.cluster.defaults blumfeld.defaults.from.files
     """,
     "The active controller uses its value, and no value loses a record.": """
         broker.session.timeout.ms auto.leader.rebalance.enable leader.imbalance.check.interval.seconds

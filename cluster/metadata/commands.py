@@ -11,7 +11,7 @@ from typing import Final, Generic, TypeVar, get_args
 
 from cluster.ids import ZERO_UUID, Endpoint, TopicPartition, Uuid
 from cluster.metadata.log_ends import BrokerLogs
-from cluster.metadata.records import Listener, RecoveryState, ResourceType
+from cluster.metadata.records import BrokerSetup, Listener, RecoveryState, ResourceType
 from cluster.metadata.remote_log import Uploaded
 from cluster.metadata.results import (
     AclsDeleted,
@@ -106,6 +106,7 @@ class RegisterBroker(CommandOf[BrokerRegistered]):
     founding_id: Uuid | None = None
     #: The value of blumfeld.machine.
     machine_name: str | None = None
+    setup: BrokerSetup | None = None
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

@@ -15,6 +15,7 @@ from cluster.metadata.records import (
     NO_LEADER,
     AclRecord,
     BrokerRegistrationChangeRecord,
+    BrokerSetup,
     ClientQuotaRecord,
     ClusterRecord,
     ConfigRecord,
@@ -71,6 +72,9 @@ class BrokerImage:
     machine_name: str | None = None
     #: Whether the broker refuses appends for lack of space. It then leads only where no other replica can.
     is_disk_full: bool = False
+    setup: BrokerSetup | None = None
+    #: Whether the directory that was replaced at `directory_epoch` cannot come back; see `lost_disks`.
+    is_loss_final: bool = False
 
     @property
     def name(self) -> str:
@@ -419,6 +423,8 @@ class _Builder:
             in_controlled_shutdown=False,
             directory_id=record.directory_id,
             directory_epoch=directory_epoch,
+            setup=record.setup,
+            is_loss_final=record.is_loss_final,
         )
 
     def _apply_registration_change(self, record: BrokerRegistrationChangeRecord) -> None:
@@ -431,6 +437,7 @@ class _Builder:
             fenced=broker.fenced if record.fenced is None else record.fenced,
             in_controlled_shutdown=broker.in_controlled_shutdown if shutdown is None else shutdown,
             is_disk_full=broker.is_disk_full if record.is_disk_full is None else record.is_disk_full,
+            setup=record.setup or broker.setup,
         )
 
     def _apply_config(self, record: ConfigRecord) -> None:

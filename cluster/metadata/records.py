@@ -82,6 +82,23 @@ class FeatureLevelRecord:
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
+class FileDefault:
+    """A key of blumfeld.cluster.defaults. `value` is None if the broker's file lacks the key."""
+
+    key: str
+    value: str | None
+
+
+@value_class(frozen=True, slots=True, kw_only=True)
+class BrokerSetup:
+    """What the controllers need to know of a broker's file."""
+
+    #: Whether the log directory ends with its container.
+    is_ephemeral: bool = False
+    defaults: tuple[FileDefault, ...] = ()
+
+
+@value_class(frozen=True, slots=True, kw_only=True)
 class RegisterBrokerRecord:
     """A new incarnation of a broker. It starts fenced. `broker_epoch` is the offset of this record's entry."""
 
@@ -97,6 +114,9 @@ class RegisterBrokerRecord:
     directory_id: Uuid | None = None
     #: The value of blumfeld.machine.
     machine_name: str | None = None
+    setup: BrokerSetup | None = None
+    #: See `BrokerImage`.
+    is_loss_final: bool = False
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
@@ -108,6 +128,7 @@ class BrokerRegistrationChangeRecord:
     fenced: bool | None = None
     in_controlled_shutdown: bool | None = None
     is_disk_full: bool | None = None
+    setup: BrokerSetup | None = None
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

@@ -42,9 +42,11 @@ V0_7: Final = Release("0.7.0", level=13, rules=11)
 V0_8: Final = Release("0.8.0", level=14, rules=12)
 #: Brokers set deleted segments aside, and exchange what clients have erased. The rules stay, so a cluster can go back.
 V0_9: Final = Release("0.9.0", level=15, rules=12)
+#: A broker registers its setup: no partition waits for an ephemeral directory, and defaults follow the brokers' files.
+V0_10: Final = Release("0.10.0", level=16, rules=13)
 
 #: In ascending order of both numbers.
-RELEASES: Final = (V0_1_FIRST, V0_1, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, V0_9)
+RELEASES: Final = (V0_1_FIRST, V0_1, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, V0_9, V0_10)
 CURRENT: Final = RELEASES[-1]
 
 

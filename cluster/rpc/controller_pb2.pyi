@@ -77,8 +77,24 @@ class FeatureLevelRecord(_message.Message):
     level: int
     def __init__(self, name: _Optional[str] = ..., level: _Optional[int] = ...) -> None: ...
 
+class FileDefault(_message.Message):
+    __slots__ = ("key", "value")
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    key: str
+    value: str
+    def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+
+class BrokerSetup(_message.Message):
+    __slots__ = ("is_ephemeral", "defaults")
+    IS_EPHEMERAL_FIELD_NUMBER: _ClassVar[int]
+    DEFAULTS_FIELD_NUMBER: _ClassVar[int]
+    is_ephemeral: bool
+    defaults: _containers.RepeatedCompositeFieldContainer[FileDefault]
+    def __init__(self, is_ephemeral: bool = ..., defaults: _Optional[_Iterable[_Union[FileDefault, _Mapping]]] = ...) -> None: ...
+
 class RegisterBrokerRecord(_message.Message):
-    __slots__ = ("broker_id", "incarnation_id", "broker_epoch", "listeners", "node_endpoint", "rack", "feature_level_max", "directory_id", "machine_name")
+    __slots__ = ("broker_id", "incarnation_id", "broker_epoch", "listeners", "node_endpoint", "rack", "feature_level_max", "directory_id", "machine_name", "setup", "is_loss_final")
     BROKER_ID_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_ID_FIELD_NUMBER: _ClassVar[int]
     BROKER_EPOCH_FIELD_NUMBER: _ClassVar[int]
@@ -88,6 +104,8 @@ class RegisterBrokerRecord(_message.Message):
     FEATURE_LEVEL_MAX_FIELD_NUMBER: _ClassVar[int]
     DIRECTORY_ID_FIELD_NUMBER: _ClassVar[int]
     MACHINE_NAME_FIELD_NUMBER: _ClassVar[int]
+    SETUP_FIELD_NUMBER: _ClassVar[int]
+    IS_LOSS_FINAL_FIELD_NUMBER: _ClassVar[int]
     broker_id: int
     incarnation_id: bytes
     broker_epoch: int
@@ -97,21 +115,25 @@ class RegisterBrokerRecord(_message.Message):
     feature_level_max: int
     directory_id: bytes
     machine_name: str
-    def __init__(self, broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., broker_epoch: _Optional[int] = ..., listeners: _Optional[_Iterable[_Union[Listener, _Mapping]]] = ..., node_endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., rack: _Optional[str] = ..., feature_level_max: _Optional[int] = ..., directory_id: _Optional[bytes] = ..., machine_name: _Optional[str] = ...) -> None: ...
+    setup: BrokerSetup
+    is_loss_final: bool
+    def __init__(self, broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., broker_epoch: _Optional[int] = ..., listeners: _Optional[_Iterable[_Union[Listener, _Mapping]]] = ..., node_endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., rack: _Optional[str] = ..., feature_level_max: _Optional[int] = ..., directory_id: _Optional[bytes] = ..., machine_name: _Optional[str] = ..., setup: _Optional[_Union[BrokerSetup, _Mapping]] = ..., is_loss_final: bool = ...) -> None: ...
 
 class BrokerRegistrationChangeRecord(_message.Message):
-    __slots__ = ("broker_id", "broker_epoch", "fenced", "in_controlled_shutdown", "is_disk_full")
+    __slots__ = ("broker_id", "broker_epoch", "fenced", "in_controlled_shutdown", "is_disk_full", "setup")
     BROKER_ID_FIELD_NUMBER: _ClassVar[int]
     BROKER_EPOCH_FIELD_NUMBER: _ClassVar[int]
     FENCED_FIELD_NUMBER: _ClassVar[int]
     IN_CONTROLLED_SHUTDOWN_FIELD_NUMBER: _ClassVar[int]
     IS_DISK_FULL_FIELD_NUMBER: _ClassVar[int]
+    SETUP_FIELD_NUMBER: _ClassVar[int]
     broker_id: int
     broker_epoch: int
     fenced: bool
     in_controlled_shutdown: bool
     is_disk_full: bool
-    def __init__(self, broker_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., fenced: bool = ..., in_controlled_shutdown: bool = ..., is_disk_full: bool = ...) -> None: ...
+    setup: BrokerSetup
+    def __init__(self, broker_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., fenced: bool = ..., in_controlled_shutdown: bool = ..., is_disk_full: bool = ..., setup: _Optional[_Union[BrokerSetup, _Mapping]] = ...) -> None: ...
 
 class UnregisterBrokerRecord(_message.Message):
     __slots__ = ("broker_id", "broker_epoch")
@@ -384,7 +406,7 @@ class MetadataEntry(_message.Message):
     def __init__(self, offset: _Optional[int] = ..., controller_epoch: _Optional[int] = ..., timestamp_ms: _Optional[int] = ..., records: _Optional[_Iterable[_Union[CausedRecord, _Mapping]]] = ...) -> None: ...
 
 class BrokerImage(_message.Message):
-    __slots__ = ("broker_id", "incarnation_id", "broker_epoch", "listeners", "node_endpoint", "rack", "feature_level_max", "fenced", "in_controlled_shutdown", "directory_id", "directory_epoch", "machine_name", "is_disk_full")
+    __slots__ = ("broker_id", "incarnation_id", "broker_epoch", "listeners", "node_endpoint", "rack", "feature_level_max", "fenced", "in_controlled_shutdown", "directory_id", "directory_epoch", "machine_name", "is_disk_full", "setup", "is_loss_final")
     BROKER_ID_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_ID_FIELD_NUMBER: _ClassVar[int]
     BROKER_EPOCH_FIELD_NUMBER: _ClassVar[int]
@@ -398,6 +420,8 @@ class BrokerImage(_message.Message):
     DIRECTORY_EPOCH_FIELD_NUMBER: _ClassVar[int]
     MACHINE_NAME_FIELD_NUMBER: _ClassVar[int]
     IS_DISK_FULL_FIELD_NUMBER: _ClassVar[int]
+    SETUP_FIELD_NUMBER: _ClassVar[int]
+    IS_LOSS_FINAL_FIELD_NUMBER: _ClassVar[int]
     broker_id: int
     incarnation_id: bytes
     broker_epoch: int
@@ -411,7 +435,9 @@ class BrokerImage(_message.Message):
     directory_epoch: int
     machine_name: str
     is_disk_full: bool
-    def __init__(self, broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., broker_epoch: _Optional[int] = ..., listeners: _Optional[_Iterable[_Union[Listener, _Mapping]]] = ..., node_endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., rack: _Optional[str] = ..., feature_level_max: _Optional[int] = ..., fenced: bool = ..., in_controlled_shutdown: bool = ..., directory_id: _Optional[bytes] = ..., directory_epoch: _Optional[int] = ..., machine_name: _Optional[str] = ..., is_disk_full: bool = ...) -> None: ...
+    setup: BrokerSetup
+    is_loss_final: bool
+    def __init__(self, broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., broker_epoch: _Optional[int] = ..., listeners: _Optional[_Iterable[_Union[Listener, _Mapping]]] = ..., node_endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., rack: _Optional[str] = ..., feature_level_max: _Optional[int] = ..., fenced: bool = ..., in_controlled_shutdown: bool = ..., directory_id: _Optional[bytes] = ..., directory_epoch: _Optional[int] = ..., machine_name: _Optional[str] = ..., is_disk_full: bool = ..., setup: _Optional[_Union[BrokerSetup, _Mapping]] = ..., is_loss_final: bool = ...) -> None: ...
 
 class PartitionImage(_message.Message):
     __slots__ = ("replicas", "isr", "leader", "leader_epoch", "partition_epoch", "elr", "last_known_elr", "adding_replicas", "removing_replicas", "recovery_state", "is_automatic_move", "remote", "last_leader")
@@ -632,7 +658,7 @@ class AnnounceController(_message.Message):
     def __init__(self, controller_id: _Optional[int] = ..., previous_id: _Optional[int] = ...) -> None: ...
 
 class RegisterBroker(_message.Message):
-    __slots__ = ("broker_id", "incarnation_id", "cluster_id", "listeners", "node_endpoint", "rack", "feature_level_max", "previous_broker_epoch", "directory_id", "founding_id", "machine_name")
+    __slots__ = ("broker_id", "incarnation_id", "cluster_id", "listeners", "node_endpoint", "rack", "feature_level_max", "previous_broker_epoch", "directory_id", "founding_id", "machine_name", "setup")
     BROKER_ID_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_ID_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
@@ -644,6 +670,7 @@ class RegisterBroker(_message.Message):
     DIRECTORY_ID_FIELD_NUMBER: _ClassVar[int]
     FOUNDING_ID_FIELD_NUMBER: _ClassVar[int]
     MACHINE_NAME_FIELD_NUMBER: _ClassVar[int]
+    SETUP_FIELD_NUMBER: _ClassVar[int]
     broker_id: int
     incarnation_id: bytes
     cluster_id: str
@@ -655,7 +682,8 @@ class RegisterBroker(_message.Message):
     directory_id: bytes
     founding_id: bytes
     machine_name: str
-    def __init__(self, broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., cluster_id: _Optional[str] = ..., listeners: _Optional[_Iterable[_Union[Listener, _Mapping]]] = ..., node_endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., rack: _Optional[str] = ..., feature_level_max: _Optional[int] = ..., previous_broker_epoch: _Optional[int] = ..., directory_id: _Optional[bytes] = ..., founding_id: _Optional[bytes] = ..., machine_name: _Optional[str] = ...) -> None: ...
+    setup: BrokerSetup
+    def __init__(self, broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., cluster_id: _Optional[str] = ..., listeners: _Optional[_Iterable[_Union[Listener, _Mapping]]] = ..., node_endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., rack: _Optional[str] = ..., feature_level_max: _Optional[int] = ..., previous_broker_epoch: _Optional[int] = ..., directory_id: _Optional[bytes] = ..., founding_id: _Optional[bytes] = ..., machine_name: _Optional[str] = ..., setup: _Optional[_Union[BrokerSetup, _Mapping]] = ...) -> None: ...
 
 class UnfenceBroker(_message.Message):
     __slots__ = ("broker_id", "broker_epoch")

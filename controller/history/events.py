@@ -114,6 +114,8 @@ def _broker_change(record: RegisterBrokerRecord | BrokerRegistrationChangeRecord
         return "was unregistered"
     if record.fenced is not None:
         return "is fenced" if record.fenced else "is unfenced"
+    if record.setup is not None:
+        return "has registered its setup"
     if record.is_disk_full is not None:
         return "has a full disk" if record.is_disk_full else "has free disk space again"
     return "is shutting down" if record.in_controlled_shutdown else "is no longer shutting down"

@@ -16,7 +16,7 @@ from client.admin.admin import (
 )
 from client.offsets import LATEST
 from client.wording import count
-from cluster.config.keys import TOPIC_KEYS
+from cluster.config.keys import FILE_DEFAULTS, TOPIC_KEYS
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, TopicPartition
 from cluster.metadata import records
@@ -47,6 +47,7 @@ _LOCAL_KEYS: Final = (
     "follower.replication.throttled.replicas",
     DRAINED_BROKERS,
     JOINED_BROKERS,
+    FILE_DEFAULTS,
     MIRROR_PARTITIONS,
     MIRROR_SOURCE,
     MIRROR_SWITCH,

@@ -14,7 +14,7 @@ from typing import Final
 from broker.api.admin import broker_loggers
 from broker.api.admin.tiering_checks import check_tiering
 from broker.replication.topic_configs import TopicConfigs
-from cluster.config.keys import BROKER_KEYS, INTERNAL_SEGMENT_BYTES, TOPIC_KEYS
+from cluster.config.keys import BROKER_KEYS, COARSER_UNIT_KEYS, INTERNAL_SEGMENT_BYTES, TOPIC_KEYS
 from cluster.config.properties import BrokerProperties
 from cluster.config.resource_keys import CLIENT_METRICS_KEYS, GROUP_KEYS
 from cluster.config.store import URL_KEY
@@ -25,11 +25,6 @@ from cluster.metadata.records import ResourceType
 from cluster.metadata.releases import V0_6
 from cluster.structures.value_class import value_class
 
-#: Keys in coarser units, which apply when the key in milliseconds is unset.
-_COARSER_UNIT_KEYS: Final = {
-    "log.retention.ms": ("log.retention.minutes", "log.retention.hours"),
-    "log.roll.ms": ("log.roll.hours",),
-}
 #: Tools take the presence of one of these keys for a throttle, so they are listed only while they are set.
 _THROTTLE_KEYS: Final = frozenset(
     (
@@ -127,7 +122,7 @@ class ConfigEntries:
         key, overrides = TOPIC_KEYS[name], image.topic_config(topic)
         synonyms = [Synonym(name, overrides[name], ConfigSource.TOPIC)] if name in overrides else []
         if key.broker_key:
-            synonyms += self._broker_synonyms(image, (key.broker_key, *_COARSER_UNIT_KEYS.get(key.broker_key, ())))
+            synonyms += self._broker_synonyms(image, (key.broker_key, *COARSER_UNIT_KEYS.get(key.broker_key, ())))
         else:
             synonyms.append(Synonym(name, key.default, ConfigSource.DEFAULT))
         return _entry(key, self._topic_configs.text(image, topic, name), synonyms, read_only=False)

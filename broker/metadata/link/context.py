@@ -5,7 +5,8 @@ from collections.abc import Callable
 
 from broker.metadata.link.addresses import ControllerAddresses
 from cluster.ids import Endpoint, Uuid
-from cluster.metadata.records import Listener
+from cluster.metadata.commands import RegisterBroker
+from cluster.metadata.records import BrokerSetup, Listener
 from cluster.metadata.releases import CURRENT
 from cluster.seams import Clock, Net, Rng
 from cluster.structures.value_class import value_class
@@ -28,6 +29,23 @@ class BrokerIdentity:
     previous_broker_epoch: int = -1
     directory_id: Uuid | None = None
     founding_id: Uuid | None = None
+    setup: BrokerSetup | None = None
+
+    def registration(self) -> RegisterBroker:
+        return RegisterBroker(
+            broker_id=self.broker_id,
+            incarnation_id=self.incarnation_id,
+            cluster_id=self.cluster_id,
+            listeners=self.listeners,
+            node_endpoint=self.node_endpoint,
+            rack=self.rack,
+            machine_name=self.machine_name,
+            feature_level_max=self.feature_level_max,
+            previous_broker_epoch=self.previous_broker_epoch,
+            directory_id=self.directory_id,
+            founding_id=self.founding_id,
+            setup=self.setup,
+        )
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

@@ -11,7 +11,6 @@ from broker.metadata.link.discovery import ControllerDiscovery
 from broker.metadata.link.submitter import CommandSubmitter
 from broker.metadata.link.watch import MetadataWatch
 from cluster.errors import ErrorCode, KafkaError
-from cluster.metadata.commands import RegisterBroker
 from cluster.metadata.log_ends import LogReport
 from cluster.metadata.messages import (
     PROBE,
@@ -189,21 +188,8 @@ class BrokerSession:
     async def _register(self) -> None:
         """Register this incarnation. Raises RegistrationRefused when that cannot succeed, which ends the process."""
         identity = self._context.identity
-        command = RegisterBroker(
-            broker_id=identity.broker_id,
-            incarnation_id=identity.incarnation_id,
-            cluster_id=identity.cluster_id,
-            listeners=identity.listeners,
-            node_endpoint=identity.node_endpoint,
-            rack=identity.rack,
-            machine_name=identity.machine_name,
-            feature_level_max=identity.feature_level_max,
-            previous_broker_epoch=identity.previous_broker_epoch,
-            directory_id=identity.directory_id,
-            founding_id=identity.founding_id,
-        )
         try:
-            registered = await self._submitter.submit(command, self._settings.register_timeout_ms)
+            registered = await self._submitter.submit(identity.registration(), self._settings.register_timeout_ms)
         except KafkaError as error:
             if error.code in _FATAL_ERRORS:
                 raise RegistrationRefused(error.code, error.message) from None

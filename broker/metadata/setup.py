@@ -1,0 +1,40 @@
+"""Tells the controllers whether this broker's directory is ephemeral, and which defaults its file gives the cluster."""
+
+from contextlib import suppress
+from typing import Final
+
+from broker.metadata.controller_link import ControllerLink
+from broker.metadata.link.context import BrokerIdentity
+from cluster.config.keys import CLUSTER_DEFAULTS, EPHEMERAL_LOG_DIR
+from cluster.config.properties import BrokerProperties
+from cluster.errors import KafkaError
+from cluster.metadata.records import BrokerSetup, FileDefault
+from cluster.metadata.releases import V0_10
+from cluster.seams import Clock
+
+_CHECK_INTERVAL_MS: Final = 200
+_RETRY_MS: Final = 5000
+
+
+def setup_of(file: BrokerProperties) -> BrokerSetup | None:
+    """Return None if there is nothing to tell, as is usual outside containers."""
+    defaults = tuple(
+        FileDefault(key=key, value=str(file.get(key)).lower() if key in file.explicit else None)
+        for key in file.list(CLUSTER_DEFAULTS)
+    )
+    is_ephemeral = file.boolean(EPHEMERAL_LOG_DIR)
+    return BrokerSetup(is_ephemeral=is_ephemeral, defaults=defaults) if is_ephemeral or defaults else None
+
+
+async def register_setup(link: ControllerLink, identity: BrokerIdentity, clock: Clock) -> None:
+    """Repeat the registration until the metadata has its setup, which the rules before 0.10.0 leave out."""
+    while True:
+        await clock.sleep_ms(_CHECK_INTERVAL_MS)
+        own = link.image.brokers.get(identity.broker_id)
+        if own is None or link.is_fenced or not link.image.supports(V0_10.level):
+            continue
+        if own.setup is not None:
+            return
+        with suppress(KafkaError):
+            await link.submit(identity.registration(), _RETRY_MS)
+        await clock.sleep_ms(_RETRY_MS)
