@@ -94,18 +94,16 @@ def run_node() -> int:
     """Run the container's node and return the exit code."""
     from dataclasses import replace
 
+    from cli.container.node_settings import config_warnings
     from cli.container.settings import (
         TOPICS_CREATED_FILE,
         check_writable,
         local_address,
         plaintext_listener,
         read_container,
-        unused_settings,
     )
     from cli.container.waiting import report_waiting
     from cli.container.zookeeper import wait_for_voters
-    from cluster.config.node import node_config
-    from cluster.config.properties import BrokerProperties
     from cluster.config.quorum import VOTERS
     from cluster.config.values import ConfigError
     from node.runtime.broker_directories import has_several_disks
@@ -116,7 +114,7 @@ def run_node() -> int:
     try:
         settings = read_container(os.environ)
         unlogged = settings.node.warnings
-        config = node_config(BrokerProperties.of(settings.node.values))
+        config = settings.config()
         if not has_several_disks(config):
             check_writable(config.log_dir)
         plaintext_endpoint = plaintext_listener(config)
@@ -139,14 +137,14 @@ def run_node() -> int:
         if settings.zookeeper_servers:
             set_up_logging(f"node-{config.node_id}", config)
             values[VOTERS] = wait_for_voters(settings.zookeeper_servers, settings.single_node_cure, report_waiting)
-        has_set_up = bool(settings.topics or settings.cluster_defaults) and plaintext_endpoint is not None
-        is_first = has_set_up and not os.path.exists(os.path.join(config.log_dir, TOPICS_CREATED_FILE))
-        report_waiting("the topics of KAFKA_CREATE_TOPICS and their defaults are not set up yet" if is_first else None)
-        if has_set_up:
+        creates_topics = bool(settings.topics) and plaintext_endpoint is not None
+        is_first = creates_topics and not os.path.exists(os.path.join(config.log_dir, TOPICS_CREATED_FILE))
+        report_waiting("the topics of KAFKA_CREATE_TOPICS are not created yet" if is_first else None)
+        if creates_topics:
             _start_helper("topics")
         if settings.ensemble_port is not None:
             _start_helper("ensemble_port", str(settings.ensemble_port), str(bind.port), values[VOTERS])
-        warnings, unlogged = (*unlogged, *unused_settings(settings, config)), ()
+        warnings, unlogged = (*unlogged, *config_warnings(settings, config)), ()
         return serve_settings(replace(settings.node, values=values, warnings=warnings))
     except (ConfigError, OSError) as error:
         # A warning may name the cause, or the next thing to change.

@@ -1,26 +1,23 @@
 """Creates the topics in KAFKA_CREATE_TOPICS once enough brokers are up.
 
 It runs next to a container's node as `python -P -m blumfeld.cli.container.topics` and exits when done. Existing topics
-are left unchanged, so all containers of a cluster can be given the same list. Before that, a broker that was configured
-for ZooKeeper passes its defaults for topics to the controller.
+are left unchanged, so all containers of a cluster can be given the same list.
 """
 
 import asyncio
 import logging
 import os
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Final
 
 from cli.container.settings import TOPICS_CREATED_FILE, plaintext_listener, read_container
 from cli.container.waiting import report_waiting
-from client.admin.admin import Admin, ConfigChange, ConfigResource, NewTopic, ResourceType
+from client.admin.admin import Admin, ConfigResource, NewTopic, ResourceType
 from client.network import problem_log
 from cluster import PACKAGE_PREFIX
 from cluster.config.container import CREATE_TOPICS, TopicToCreate
-from cluster.config.node import node_config
-from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode, KafkaError
 from node.runtime.logs import set_up_logging
 
@@ -42,24 +39,23 @@ async def create_topics(
     bootstrap: str,
     topics: Sequence[TopicToCreate],
     report: Callable[[str], None] = lambda _: None,
-    defaults: Mapping[str, str] | None = None,
 ) -> int:
-    """Set the cluster's `defaults` and create the topics, retrying temporary errors. `report` gets each obstacle.
+    """Create the topics, retrying temporary errors. `report` gets each obstacle.
 
     Return the number of topics that failed permanently.
     """
-    pending: list[TopicToCreate | Mapping[str, str]] = [*([defaults] if defaults else []), *topics]
+    pending = list(topics)
     failures: list[str] = []
     attempts = 0
     async with Admin(bootstrap_servers=bootstrap, default_api_timeout_ms=_TIMEOUT_MS) as admin:
         while pending:
             attempts += 1
             reasons = []
-            for step in tuple(pending):
+            for topic in tuple(pending):
                 try:
-                    await (_create(admin, step) if isinstance(step, TopicToCreate) else _set_defaults(admin, step))
+                    await _create(admin, topic)
                 except KafkaError as error:
-                    text = _describe(step, error)
+                    text = _describe(topic, error)
                     if error.code in _TEMPORARY_ERRORS or error.code.retriable:
                         reasons.append(text)
                         if error.code is ErrorCode.INVALID_REPLICATION_FACTOR:
@@ -67,7 +63,7 @@ async def create_topics(
                         break
                     log.error("%s", text)
                     failures.append(text)
-                pending.remove(step)
+                pending.remove(topic)
             if reasons or failures:
                 report("; ".join((*failures, *reasons[:1])))
             if pending:
@@ -77,25 +73,11 @@ async def create_topics(
     return len(failures)
 
 
-def _describe(step: TopicToCreate | Mapping[str, str], error: KafkaError) -> str:
-    if not isinstance(step, TopicToCreate):
-        return f"the cluster's defaults for {', '.join(step)} are not set: {error}"
+def _describe(topic: TopicToCreate, error: KafkaError) -> str:
     reason = str(error)
     if error.code is ErrorCode.INVALID_REPLICATION_FACTOR:
         reason = f"{error.message} -> {_MORE_BROKERS_CURE}"
-    return f"topic {step.name} of {CREATE_TOPICS} is not created: {reason}"
-
-
-async def _set_defaults(admin: Admin, defaults: Mapping[str, str]) -> None:
-    changes = [ConfigChange(key, value) for key, value in defaults.items()]
-    try:
-        await admin.alter_configs(ConfigResource(ResourceType.BROKER, ""), changes)
-    except KafkaError as error:
-        if error.code is not ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
-            raise
-        log.warning(
-            "the ACLs keep this broker from setting %s: set the same in ZooKeeper's service", ", ".join(defaults)
-        )
+    return f"topic {topic.name} of {CREATE_TOPICS} is not created: {reason}"
 
 
 async def _create(admin: Admin, topic: TopicToCreate) -> None:
@@ -136,7 +118,7 @@ async def _differences(admin: Admin, topic: TopicToCreate) -> str:
 def main() -> int:
     """Create the topics and return the exit code."""
     settings = read_container(os.environ)
-    config = node_config(BrokerProperties.of(settings.node.values))
+    config = settings.config()
     set_up_logging(f"topics-{config.node_id}", config)
     # The broker refuses connections until it has started.
     problem_log.log.setLevel(logging.ERROR)
@@ -146,7 +128,7 @@ def main() -> int:
         return 0
     done = Path(config.log_dir, TOPICS_CREATED_FILE)
     report = (lambda _: None) if done.exists() else report_waiting
-    if asyncio.run(create_topics(str(endpoint), settings.topics, report, settings.cluster_defaults)):
+    if asyncio.run(create_topics(str(endpoint), settings.topics, report)):
         return 1
     report_waiting(None)
     done.touch()

@@ -1,12 +1,12 @@
 """Complete a container's config following the conventions of the Apache, Confluent and Bitnami images. No I/O.
 
-Users of those images omit the settings that the images fill in: listeners, the data directory and the advertised host.
+Users of those images omit the settings that the images fill in: the listeners and the advertised host.
 `read_environment` maps variables to keys. This module adds the missing keys, rejects settings that would silently have
 no effect, and parses KAFKA_CREATE_TOPICS.
 """
 
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from dataclasses import field
 from itertools import count
 from typing import Final
@@ -16,39 +16,19 @@ from cluster.config.addresses import LOOPBACK_HOSTS, is_loopback
 from cluster.config.environment import read_environment
 from cluster.config.image_security import image_security, without_jaas_option
 from cluster.config.keys import BROKER_KEYS, TOPIC_KEYS
-from cluster.config.node import PROTOCOLS
+from cluster.config.open_listeners import PROTOCOLS
 from cluster.config.quorum import BOOTSTRAP_SERVERS, VOTERS
 from cluster.config.values import ConfigError, did_you_mean
 from cluster.metadata.topic_names import is_legal_name
 from cluster.structures.value_class import value_class
 
 CREATE_TOPICS: Final = "KAFKA_CREATE_TOPICS"
-#: Paths at which the Apache, Bitnami and Confluent images expect a mounted config file.
-MOUNTED_FILES: Final = (
-    "/mnt/shared/config/server.properties",
-    "/opt/kafka/config/server.properties",
-    "/bitnami/kafka/config/server.properties",
-    "/opt/bitnami/kafka/config/server.properties",
-    "/etc/kafka/server.properties",
-    "/etc/kafka/kafka.properties",
-)
-DEFAULT_CONFIG_FILE: Final = "/etc/blumfeld/server.properties"
-#: The content of DEFAULT_CONFIG_FILE as shipped in the image.
+#: The content of the config file that is shipped in the image.
 DEFAULT_SETTINGS: Final = {
     "log.dir": "/var/lib/blumfeld",
     "listeners": "PLAINTEXT://0.0.0.0:9092,CONTROLLER://127.0.0.1:9093",
 }
 
-#: Maps each known volume mount point to the data directory on that volume.
-VOLUMES: Final = {
-    "/var/lib/kafka/data": "/var/lib/kafka/data",
-    "/var/lib/kafka": "/var/lib/kafka/data",
-    "/bitnami/kafka/data": "/bitnami/kafka/data",
-    "/bitnami/kafka": "/bitnami/kafka/data",
-    "/bitnami": "/bitnami/kafka/data",
-}
-#: The volume of wurstmeister's image, which always needs ZooKeeper. Other containers may have something else there.
-ZOOKEEPER_BROKER_VOLUME: Final = "/kafka"
 #: Variables for keys that Kafka had before `listeners`. Only a container reads them.
 ADDRESS_VARIABLES: Final = re.compile(r"KAFKA_(?:CFG_)?(ADVERTISED_HOST_NAME|ADVERTISED_PORT|PORT)")
 
@@ -83,26 +63,16 @@ class ContainerSettings:
     notes: tuple[str, ...]
 
 
-def config_file(present: Collection[str]) -> str | None:
-    """Choose the node's config file from the paths in `present`. Raises ConfigError if several files are mounted."""
-    found = [file for file in MOUNTED_FILES if file in present]
-    if len(found) > 1:
-        raise ConfigError(f"{' and '.join(found)} are {len(found)} config files for one node: mount only one")
-    return found[0] if found else DEFAULT_CONFIG_FILE if DEFAULT_CONFIG_FILE in present else None
-
-
 def container_settings(
     environment: Mapping[str, str],
     file_values: Mapping[str, str],
     *,
     hostname: str,
-    volumes: Collection[str],
     files: Mapping[str, bytes] | None = None,
 ) -> ContainerSettings:
     """Return the keys that add to or override those from the config file and the environment.
 
-    `volumes` lists the mount points of `VOLUMES` that are in use. `files` holds the content of the files named by
-    `files_to_read`. Raises ConfigError if the container must not start.
+    `files` holds the content of the files named by `files_to_read`. Raises ConfigError if the container must not start.
     """
     from_environment = read_environment(environment)
     settings = {
@@ -120,9 +90,6 @@ def container_settings(
         values |= {"process.roles": "broker", VOTERS: f"{zookeeper.CONTROLLER_ID}@{controller}"}
     if settings.get("authorizer.class.name") in zookeeper.AUTHORIZERS:
         values["authorizer.class.name"] = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
-    if not settings.keys() & {"log.dir", "log.dirs"}:
-        known = {**VOLUMES, ZOOKEEPER_BROKER_VOLUME: "/kafka/blumfeld"} if controller else VOLUMES
-        values["log.dir"] = next((known[at] for at in known if at in volumes), DEFAULT_SETTINGS["log.dir"])
     settings |= values
     # A config that sets process.roles was written for Kafka. Any other is for a node that serves only local clients.
     is_kafka_config = "process.roles" in settings
@@ -147,6 +114,13 @@ def container_settings(
     ignored = [f"ignored, because Blumfeld does not run on Java: {', '.join(java)}"] if java else []
     alone = [_ALONE] if is_alone and "broker.id" in settings else []
     return ContainerSettings(values, security.values, (*ignored, *address_notes, *alone, *security.notes))
+
+
+def open_client_listeners(settings: Mapping[str, str]) -> dict[str, bool]:
+    """Return for each client listener that other machines can reach whether it has no TLS and no login."""
+    listeners = settings.get("listeners") or _listeners(settings, settings.get("advertised.listeners"))
+    local = [name.upper() for name, host, _ in _split_listeners(listeners) if is_loopback(host)]
+    return {name: each == "PLAINTEXT" for name, each in _protocols(settings, listeners)[0].items() if name not in local}
 
 
 def _from_address_variables(
@@ -202,7 +176,7 @@ def _listeners(settings: Mapping[str, str], advertised: str | None) -> str:
                 found.append(f"{name}://0.0.0.0:{port}")
     if "controller" in roles:
         port = _own_voter(settings).rpartition(":")[2] or str(_free_port(",".join(found)))
-        host = "0.0.0.0" if _has_other_controllers(settings) else "127.0.0.1"
+        host = "0.0.0.0" if _has_other_controllers(settings) or _own_host(settings) else "127.0.0.1"
         found.append(f"{next(iter(names), 'CONTROLLER')}://{host}:{port}")
     return ",".join(found)
 

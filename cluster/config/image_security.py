@@ -12,6 +12,7 @@ from dataclasses import field
 from typing import Final
 
 from cluster.config.changed_meanings import escape_warnings
+from cluster.config.open_listeners import Demand
 from cluster.config.properties import parse_value
 from cluster.config.sasl import MECHANISMS, OAUTHBEARER, PLAIN
 from cluster.config.values import ConfigError
@@ -82,6 +83,20 @@ def files_to_read(environment: Mapping[str, str]) -> Sequence[str]:
     named += [f"{_SECRETS}/{environment[name]}" for name in _CREDENTIALS if environment.get(name)]
     named += [f"{directory}/{name}" for directory in _CERTIFICATES for name in (*_STORES, *_PEM)]
     return [name for name in (*named, _jaas_file(environment)) if name]
+
+
+def security_demands(environment: Mapping[str, str], files: Mapping[str, bytes]) -> Iterator[Demand]:
+    """Yield the variables and files that ask for security, but become keys only for a secured listener."""
+    # A JAAS file may also have only the login to ZooKeeper.
+    if (path := _jaas_file(environment)) and (path not in files or b"KafkaServer" in files[path]):
+        yield Demand("the JAAS file in KAFKA_OPTS", "SASL")
+    for name, value in environment.items():
+        if is_security_variable(name) and value.strip().lower() not in ("", "none"):
+            if name.endswith(("KEYSTORE_FILENAME", "CLIENT_AUTH")):
+                yield Demand(name, "SSL")
+            elif name.startswith(("KAFKA_INTER_BROKER_PASSWORD", "KAFKA_CONTROLLER_PASSWORD")):
+                yield Demand(name, "SASL", "CONTROLLER" if "CONTROLLER" in name else "")
+    yield from (Demand(each, "SSL") for each in files if each.endswith((_STORES[0], _PEM[0])))
 
 
 def without_jaas_option(options: str) -> str:

@@ -7,7 +7,7 @@ So their controllers listen on those, and brokers get the list of the controller
 
 import re
 import zlib
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from cluster.config.addresses import parse_endpoint
@@ -27,13 +27,6 @@ VOLUMES: Final = (
     "/bitnami",
     "/opt/zookeeper-3.4.13/data",
     "/data",
-)
-#: The keys that a broker with ZooKeeper decides, but that a controller decides here.
-CLUSTER_DEFAULTS: Final = (
-    "num.partitions",
-    "default.replication.factor",
-    "min.insync.replicas",
-    "unclean.leader.election.enable",
 )
 #: The authorizers that keep ACLs in ZooKeeper. They have the rules of Kafka's StandardAuthorizer.
 AUTHORIZERS: Final = ("kafka.security.authorizer.AclAuthorizer", "kafka.security.auth.SimpleAclAuthorizer")
@@ -88,7 +81,7 @@ def is_node_config(settings: Mapping[str, str]) -> bool:
     return any(settings.get(key) for key in _NODE_KEYS)
 
 
-def read_server(environment: Mapping[str, str], volumes: Collection[str], hostname: str) -> Server:
+def read_server(environment: Mapping[str, str], hostname: str) -> Server:
     """Return the controller that takes ZooKeeper's place. Raises ConfigError."""
     environment = _without_service_links(environment)
     for name, value in environment.items():
@@ -113,8 +106,6 @@ def read_server(environment: Mapping[str, str], volumes: Collection[str], hostna
             f"{CONTROLLER_ID + number}@{hostname if each['host'] == '0.0.0.0' else each['host']}:{each['port']}"
             for number, each in members.items()
         )
-    if volume := next((at for at in VOLUMES if at in volumes), None):
-        settings["log.dir"] = f"{volume}/blumfeld"
     return Server(settings, client_port)
 
 

@@ -27,16 +27,25 @@ class Settings:
 
 
 def read_settings(file: Path | None, assignments: Sequence[str], environment: Mapping[str, str]) -> Settings:
+    """Like `merge_settings`, with a file that is yet to be read."""
+    try:
+        content = None if file is None else (file, file.read_bytes())
+    except OSError as error:
+        raise ConfigError(f"the file {file} cannot be read: {error.strerror}") from None
+    return merge_settings(content, assignments, environment)
+
+
+def merge_settings(
+    path_and_content: tuple[Path, bytes] | None, assignments: Sequence[str], environment: Mapping[str, str]
+) -> Settings:
     """Merge the settings: --set overrides the environment, which overrides the file. Raises ConfigError."""
     from_env = read_environment(environment)
     from_flags = parse_assignments(assignments)
     values: dict[str, str] = {}
     file_error = None
+    file, content = path_and_content or (None, b"")
     if file is not None:
-        try:
-            text = decode_text(file.read_bytes(), str(file))
-        except OSError as error:
-            raise ConfigError(f"the file {file} cannot be read: {error.strerror}") from None
+        text = decode_text(content, str(file))
         values = absolute(parse_properties(text, str(file)), file)
         file_error = wrong_file_error(str(file), text, values)
     origins = [

@@ -27,6 +27,8 @@
 {{- $replicas := min 3 $values.brokers.count -}}
 {{- $_ := set $keys "default.replication.factor" (toString $replicas) -}}
 {{- $_ := set $keys "min.insync.replicas" (ternary "2" "1" (eq $replicas 3)) -}}
+{{- /* That value follows the number of pods, and must not change for the existing topics. */ -}}
+{{- $_ := set $keys "blumfeld.cluster.defaults" "" -}}
 {{- if include "blumfeld.isSecured" $root -}}
   {{- $_ := set $keys "listener.security.protocol.map" (printf "%s:%s,EXTERNAL:%s,CONTROLLER:%s" $protocol $protocol $protocol $protocol) -}}
   {{- if .hasBrokers }}{{ $_ := set $keys "inter.broker.listener.name" $protocol }}{{ end -}}

@@ -27,7 +27,7 @@ def mount(root: Path, name: str, text: str) -> None:
 
 
 def test_an_unconfigured_container_uses_the_shipped_defaults(tmp_path: Path) -> None:
-    assert read_container({}, tmp_path).node.values == DEFAULT_SETTINGS
+    assert read_container({}, tmp_path).node.values.items() >= DEFAULT_SETTINGS.items()
 
 
 def test_the_shipped_file_does_not_conflict_with_variables(tmp_path: Path) -> None:

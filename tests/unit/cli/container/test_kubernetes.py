@@ -7,10 +7,9 @@ import kubernetes_validate
 import pytest
 import yaml
 
-from cluster.config.container import container_settings
-from cluster.config.environment import read_environment
-from cluster.config.node import NodeConfig, node_config
-from cluster.config.properties import BrokerProperties
+from cli.container.inputs import Inputs, Mount
+from cli.container.node_settings import derive_settings
+from cluster.config.node import NodeConfig
 
 TEXT = (Path(__file__).parents[4] / "deploy" / "kubernetes.yaml").read_text()
 DOCUMENTS = {document["kind"]: document for document in yaml.safe_load_all(TEXT)}
@@ -46,10 +45,10 @@ def environment(index: int) -> dict[str, str]:
 
 
 def config(index: int) -> NodeConfig:
-    reported = read_environment(environment(index))
-    assert not reported.warnings
-    added = container_settings(environment(index), {}, hostname="pod", volumes=())
-    return node_config(BrokerProperties.of({**reported.values, **added.values}))
+    mounts = {each["mountPath"]: Mount() for each in CONTAINER["volumeMounts"]}
+    settings = derive_settings(Inputs(environment(index), {}.get, mounts, "pod"))
+    assert not settings.node.warnings
+    return settings.config()
 
 
 def test_every_pod_is_a_node_of_the_same_cluster() -> None:

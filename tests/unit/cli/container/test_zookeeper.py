@@ -9,7 +9,8 @@ import pytest
 
 from cli.container import ensemble_port, settings, zookeeper
 from cli.container.__main__ import run_node
-from cli.container.settings import read_container, unused_settings
+from cli.container.node_settings import config_warnings
+from cli.container.settings import read_container
 from cluster.config.node import node_config
 from cluster.config.properties import BrokerProperties
 from cluster.config.values import ConfigError
@@ -169,7 +170,7 @@ def test_a_zookeeper_with_only_a_secure_port_does_not_become_an_open_broker(read
 def test_a_secured_broker_warns_that_its_controller_is_open(read):
     def warnings(variables):
         container = read(variables | CONNECT)
-        return list(unused_settings(container, config_of(container)))
+        return list(config_warnings(container, config_of(container)))
 
     assert not warnings({})
     for variables in (
@@ -220,9 +221,8 @@ def test_defaults_go_to_the_controller_and_what_is_not_applied_is_named(read, tm
     mount(tmp_path, "/docker-entrypoint-initdb.d/topics.sh", "")
     variables = CONNECT | {"KAFKA_MIN_INSYNC_REPLICAS": "2", "KAFKA_SASL_ENABLED_MECHANISMS": "SCRAM-SHA-256"}
     container = read(variables | {"KAFKA_LISTENERS": "SASL_PLAINTEXT://:9092"})
-    assert container.cluster_defaults == {"min.insync.replicas": "2"}
-    defaults, scripts, _ = unused_settings(container, config_of(container), tmp_path)
-    assert "KAFKA_MIN_INSYNC_REPLICAS: set the same in ZooKeeper's service" in defaults
+    assert "num.partitions" in container.node.values["blumfeld.cluster.defaults"]
+    (scripts,) = container.node.warnings
     assert "initdb.d are not run" in scripts
 
 

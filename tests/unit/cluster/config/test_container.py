@@ -11,7 +11,6 @@ from hypothesis import strategies as st
 from cluster.config.container import (
     DEFAULT_SETTINGS,
     TopicToCreate,
-    config_file,
     container_settings,
     parse_topics_to_create,
 )
@@ -41,10 +40,10 @@ BITNAMI = {
 }
 
 
-def node(*volumes: str, **environment: str) -> NodeConfig:
-    """Return the config of a container with these environment variables and volumes."""
+def node(**environment: str) -> NodeConfig:
+    """Return the config of a container with these environment variables."""
     reported = read_environment(environment)
-    added = container_settings(environment, {}, hostname="c0ffee", volumes=volumes)
+    added = container_settings(environment, {}, hostname="c0ffee")
     return node_config(BrokerProperties.of({**reported.values, **added.values}))
 
 
@@ -83,7 +82,6 @@ def test_an_unconfigured_container_advertises_localhost() -> None:
     config = node()
     assert listeners(config) == ["PLAINTEXT 0.0.0.0:9092 localhost:9092"]
     assert str(config.controller_bind) == "127.0.0.1:9093"
-    assert config.log_dir == "/var/lib/blumfeld"
 
 
 def test_the_properties_file_in_the_image_matches_the_shipped_defaults() -> None:
@@ -123,20 +121,6 @@ def test_a_controller_has_no_listener_for_clients() -> None:
     assert str(config.controller_bind) == "0.0.0.0:9093"
 
 
-@pytest.mark.parametrize(
-    ("volume", "folder"),
-    [
-        ("/var/lib/kafka/data", "/var/lib/kafka/data"),
-        ("/bitnami", "/bitnami/kafka/data"),
-        ("/bitnami/kafka", "/bitnami/kafka/data"),
-    ],
-)
-def test_log_dir_defaults_to_a_mounted_volume(volume: str, folder: str) -> None:
-    """Otherwise the data would be lost with the container even though a volume was mounted for it."""
-    assert node(volume).log_dir == folder
-    assert node(volume, KAFKA_LOG_DIRS="/tmp/logs").log_dir == "/tmp/logs"
-
-
 def test_a_tls_listener_without_a_certificate_is_rejected() -> None:
     protocols = {"KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "CONTROLLER:SASL_SSL,PLAINTEXT:PLAINTEXT"}
     with pytest.raises(ConfigError, match="listener CONTROLLER uses SASL_SSL but has no certificate"):
@@ -145,18 +129,12 @@ def test_a_tls_listener_without_a_certificate_is_rejected() -> None:
 
 def test_jvm_options_are_reported_in_one_note() -> None:
     environment = {"KAFKA_HEAP_OPTS": "-Xmx1G", "KAFKA_JVM_PERFORMANCE_OPTS": "-server", "KAFKA_OPTS": ""}
-    (note,) = container_settings(environment, {}, hostname="h", volumes=()).notes
+    (note,) = container_settings(environment, {}, hostname="h").notes
     assert note.endswith(": KAFKA_HEAP_OPTS, KAFKA_JVM_PERFORMANCE_OPTS")
 
 
-def test_only_one_config_file_is_read() -> None:
-    mounted = "/mnt/shared/config/server.properties"
-    own = "/etc/blumfeld/server.properties"
-    assert config_file([]) is None
-    assert config_file([own]) == own
-    assert config_file([own, mounted]) == mounted
-    with pytest.raises(ConfigError, match="mount only one"):
-        config_file([mounted, "/bitnami/kafka/config/server.properties"])
+def test_a_single_controller_listens_where_the_list_of_voters_names_it():
+    assert str(node(**APACHE | {"KAFKA_CONTROLLER_QUORUM_VOTERS": "2@b:9093"}).controller_bind) == "0.0.0.0:9093"
 
 
 def test_topic_list_accepts_partitions_replicas_and_configs() -> None:
@@ -210,7 +188,7 @@ def test_added_defaults_do_not_override_given_values(environment: dict[str, str]
     """Only an empty host is replaced, and a missing listener for the controller is added."""
     try:
         reported = read_environment(environment).values
-        added = container_settings(environment, {}, hostname="h", volumes=()).values
+        added = container_settings(environment, {}, hostname="h").values
     except ConfigError:
         return
     assert added.keys() <= BROKER_KEYS.keys()

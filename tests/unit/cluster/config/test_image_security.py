@@ -55,7 +55,7 @@ CERTIFICATES = "/bitnami/kafka/config/certs"
 def node(environment: dict[str, str], files: dict[str, bytes] | None = None) -> NodeConfig:
     """Return the config of a container with these environment variables and files."""
     reported = read_environment({name: value for name, value in environment.items() if not is_security_variable(name)})
-    added = container_settings(environment, {}, hostname="c0ffee", volumes=(), files=files)
+    added = container_settings(environment, {}, hostname="c0ffee", files=files)
     return node_config(BrokerProperties.of({**reported.values, **added.values, **added.secrets}))
 
 
@@ -181,7 +181,7 @@ def test_confluent_jaas_file_and_key_stores_are_read() -> None:
 def test_key_store_passwords_use_properties_file_escapes():
     files = {**SECRETS, "/etc/kafka/secrets/key_creds": b"SECRET\\\\1\n"}
     assert node(CONFLUENT, files).listeners[0].tls.stores.key_password == "SECRET\\1"
-    notes = " ".join(container_settings(CONFLUENT, {}, hostname="c0ffee", volumes=(), files=files).notes)
+    notes = " ".join(container_settings(CONFLUENT, {}, hostname="c0ffee", files=files).notes)
     assert "the file of KAFKA_SSL_KEY_CREDENTIALS has a backslash" in notes
     assert "SECRET" not in notes
 
@@ -249,7 +249,7 @@ def test_a_bitnami_key_store_needs_no_trust_store_without_client_certificates():
 
 def test_a_config_file_that_names_a_key_store_gets_no_bitnami_defaults():
     file = {"ssl.keystore.location": KEY_STORE}
-    assert not container_settings(BITNAMI_SSL, file, hostname="h", volumes=(), files=BITNAMI_STORES).secrets
+    assert not container_settings(BITNAMI_SSL, file, hostname="h", files=BITNAMI_STORES).secrets
 
 
 @pytest.mark.parametrize("colon", [" : ", " :", ": "])
@@ -266,7 +266,7 @@ def test_ssl_in_a_listener_name_does_not_enable_tls() -> None:
 
 def test_variables_without_effect_are_reported() -> None:
     variables = {"KAFKA_CLIENT_LISTENER_NAME": "EXTERNAL", "KAFKA_CONTROLLER_USER": "controller"}
-    notes = container_settings({**BITNAMI, **variables}, {}, hostname="h", volumes=()).notes
+    notes = container_settings({**BITNAMI, **variables}, {}, hostname="h").notes
     assert all(any(name in note for note in notes) for name in variables)
 
 

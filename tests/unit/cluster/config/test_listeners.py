@@ -173,6 +173,7 @@ def test_refused(values: dict[str, str], words: str) -> None:
 def test_unsupported_security_settings_are_ignored_without_secured_listeners() -> None:
     """Such configs were accepted before secured listeners were supported, and must keep working."""
     plain = {"listeners": "PLAINTEXT://:9092,CONTROLLER://:9093", "principal.builder.class": "com.example.Own"}
+    plain["listener.security.protocol.map"] = "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT"
     assert len(config(**plain, **{"ssl.cipher.suites": "X", "sasl.enabled.mechanisms": "GSSAPI"}).listeners) == 1
 
 
@@ -194,8 +195,6 @@ def test_likely_mistakes_cause_a_warning(values: dict[str, str], words: str) -> 
 @pytest.mark.parametrize(
     ("entries", "more", "words"),
     [
-        ("EXTERNAL:SSL,CONTROLLER:PLAINTEXT", {}, "listener OUT has no TLS and no login"),
-        ("OUT:PLAINTEXT,QUORUM:SSL", {}, "listener CONTROLLER has no TLS and no login"),
         ("OUT:PLAINTEXT,CONTROLLER:SSL", {"controller.listener.names": "OLD,CONTROLLER"}, "CONTROLLER:SSL is ignored"),
         ("OUT:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT", {}, ""),
         ("OUT:SSL,CONTROLLER:PLAINTEXT,ELSEWHERE:SSL", {}, ""),
@@ -252,7 +251,10 @@ def test_an_unverified_issuer_causes_a_warning_unless_it_is_allowed(values):
     assert any("any issuer" in each for each in config(**TOKENS, **values).properties.warnings) == (not values)
 
 
-@pytest.mark.parametrize("entries", ["OUTT:SSL,CONTROLLER:PLAINTEXT", "OUT:PLAINTEXT,CONTROLER:SSL"])
+@pytest.mark.parametrize(
+    "entries",
+    ["OUTT:SSL,CONTROLLER:PLAINTEXT", "EXTERNAL:SSL", "IN:PLAINTEXT OUT:SSL", "", "OUT:PLAINTEXT,CONTROLER:SSL"],
+)
 def test_a_misspelt_entry_that_would_leave_a_port_open_is_refused(entries):
     with pytest.raises(ConfigError, match="would have no TLS and no login"):
         config(**{"listener.security.protocol.map": entries})

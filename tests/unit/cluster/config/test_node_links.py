@@ -3,6 +3,7 @@
 import pytest
 
 from cluster.config.node import node_config
+from cluster.config.open_listeners import PROTOCOLS
 from cluster.config.ports import describe_ports
 from cluster.config.properties import BrokerProperties
 from cluster.config.values import ConfigError
@@ -18,7 +19,10 @@ NAME, PROTOCOL, MAP = "inter.broker.listener.name", "security.inter.broker.proto
 def config(listeners, values=None):
     places = [f"{name}://10.0.0.{number}:9092" for number, name in enumerate(listeners.split(), start=1)]
     base = {"listeners": ",".join([*places, "CONTROLLER://0.0.0.0:9093"])}
-    return node_config(BrokerProperties.of(base | LOGIN | STORES | (values or {})))
+    values = base | LOGIN | STORES | (values or {})
+    entries = {name: name if name in PROTOCOLS else "PLAINTEXT" for name in (*listeners.split(), "CONTROLLER")}
+    entries |= dict(each.split(":") for each in values.get(MAP, "").split(",") if each)
+    return node_config(BrokerProperties.of(values | {MAP: ",".join(map(":".join, entries.items()))}))
 
 
 @pytest.mark.parametrize(

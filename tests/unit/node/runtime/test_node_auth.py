@@ -77,6 +77,7 @@ class Cluster:
     def node(self, name, values, knows_metadata=True):
         role, _, node_id = name.partition("-")
         base = {"node.id": node_id, "listeners": "IN://127.0.0.1:1,CONTROLLER://127.0.0.1:2"}
+        base["listener.security.protocol.map"] = "IN:PLAINTEXT"
         auth = NodeAuth(node_config(BrokerProperties.of(base | values)), role)
         if knows_metadata:
             auth.image = lambda: self.image

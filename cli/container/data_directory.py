@@ -1,0 +1,96 @@
+"""Chooses the directory of a container's data, and names the volumes and the data that are left out. No I/O."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+
+from broker.log.names import META_PROPERTIES
+from cli.container.inputs import DIRECTORY, Inputs, is_within
+from cluster.config import zookeeper
+from cluster.config.container import DEFAULT_SETTINGS
+from cluster.config.values import ConfigError
+
+_OWN: Final = DEFAULT_SETTINGS["log.dir"]
+#: Each table maps mount points to the data directories there, in order of precedence. Earlier releases knew only the
+#: entries up to this image's own directory, so the order keeps their data in use.
+_DECLARED: Final = {
+    "/var/lib/kafka/data": "/var/lib/kafka/data",
+    "/var/lib/kafka": "/var/lib/kafka/data",
+    "/bitnami/kafka/data": "/bitnami/kafka/data",
+    "/bitnami/kafka": "/bitnami/kafka/data",
+    "/bitnami": "/bitnami/kafka/data",
+}
+_DEFAULTS: Final = {each: each for each in (_OWN, "/tmp/kafka-logs", "/tmp/kraft-combined-logs")}
+_WURSTMEISTER: Final = {"/kafka": "/kafka/blumfeld"}
+ZOOKEEPER_VOLUMES: Final = {**{each: f"{each}/blumfeld" for each in zookeeper.VOLUMES}, _OWN: _OWN}
+ALL_VOLUMES: Final = (*(_DECLARED | _DEFAULTS | _WURSTMEISTER).items(), *ZOOKEEPER_VOLUMES.items())
+#: No mount in these directories is meant for data.
+_SYSTEM_DIRECTORIES: Final = ("/proc", "/sys", "/dev", "/etc", "/run", "/var/run", "/usr", "/mnt/shared/config")
+
+
+def node_volumes(inputs: Inputs, settings: Mapping[str, str]) -> Mapping[str, str]:
+    if zookeeper.server_addresses(settings):
+        return _DECLARED | _WURSTMEISTER | _DEFAULTS
+    # That image has no roles. A container with roles may have something else at its path.
+    is_wurstmeister = not settings.get("process.roles") or has_data(inputs, _WURSTMEISTER["/kafka"])
+    return _DECLARED | _DEFAULTS | (_WURSTMEISTER if is_wurstmeister else {})
+
+
+def given_directories(settings: Mapping[str, str]) -> list[str]:
+    listed = [each for each in map(str.strip, settings.get("log.dirs", "").split(",")) if each]
+    return listed or list(filter(None, [settings.get("log.dir", "").strip()]))
+
+
+def choose_directory(inputs: Inputs, volumes: Mapping[str, str]) -> str:
+    """Return the directory that has data, or else one on a lasting volume, or else one on any mount."""
+    mounted = [directory for point, directory in volumes.items() if point in inputs.mounts or point == _OWN]
+    writable = [volumes[point] for point in volumes if point in inputs.mounts and inputs.mounts[point].is_writable]
+    with_data = [each for each in mounted if has_data(inputs, each)]
+    return (with_data or [each for each in writable if not inputs.is_ephemeral(each)] or mounted)[0]
+
+
+def has_data(inputs: Inputs, directory: str) -> bool:
+    meta = inputs.file(f"{directory}/{META_PROPERTIES}")
+    has_metadata = inputs.file(f"{directory}/__cluster_metadata") == DIRECTORY
+    return has_metadata or (isinstance(meta, bytes) and not _is_kafkas(inputs, directory))
+
+
+def data_elsewhere(inputs: Inputs, used: Sequence[str]) -> list[str]:
+    known = dict.fromkeys(directory for _, directory in ALL_VOLUMES)
+    return [each for each in known if each not in map(inputs.real_path, used) and has_data(inputs, each)]
+
+
+def unused_storage(inputs: Inputs, used: Sequence[str], volumes: Mapping[str, str], *, is_given: bool) -> Iterator[str]:
+    """Yield warnings. `is_given` says whether the user has named the `used` directories."""
+    for other in data_elsewhere(inputs, used):
+        yield f"the data in {other} is not used, as this node uses {used[0]}: to use it, set KAFKA_LOG_DIRS={other}"
+    is_ephemeral = inputs.is_ephemeral(used[0])
+    for point, mount in inputs.mounts.items():
+        is_used = any(is_within(inputs.real_path(each), point) for each in used)
+        if is_used or not mount.is_lasting or any(is_within(point, each) for each in _SYSTEM_DIRECTORIES):
+            continue
+        text, target = f"the volume at {point} is not used for data, which is in {used[0]}", volumes.get(point, point)
+        if is_ephemeral and (mount.is_writable or point in volumes) and inputs.file(point) == DIRECTORY:
+            steps = [f"set KAFKA_LOG_DIRS={target}"] if is_given or point not in volumes else []
+            if has_data(inputs, used[0]):
+                steps.insert(0, f"stop the container and move the files of {used[0]} to {target}")
+            cure = "; then ".join(steps) or "make the mount writable"
+            yield f"{text} and ends with this container. To keep the data on that volume, {cure}"
+        elif point in volumes and point != _OWN:
+            yield text
+
+
+def check_not_kafkas(inputs: Inputs, directory: str) -> None:
+    """Raise ConfigError, before anything is written there, if the directory has the data of Apache Kafka."""
+    if _is_kafkas(inputs, directory):
+        raise ConfigError(
+            f"{directory} has the data of Apache Kafka, which is left unchanged: give this node an empty volume. "
+            "`blumfeld mirror` copies the records of a running Kafka"
+        )
+
+
+def _is_kafkas(inputs: Inputs, directory: str) -> bool:
+    meta = inputs.file(f"{directory}/{META_PROPERTIES}")
+    if not isinstance(meta, bytes) or b"blumfeld" in meta:
+        return False
+    # Brokers with ZooKeeper write version 0.
+    return b"version=0" in meta.split() or inputs.file(f"{directory}/__cluster_metadata-0") == DIRECTORY

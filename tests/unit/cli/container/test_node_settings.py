@@ -1,0 +1,143 @@
+"""What a container was given is used or named. What would open a secured node, or hide its data, is refused."""
+
+from itertools import combinations
+
+import pytest
+
+from cli.container.config_file import APACHE_DEFAULT_FILE, MOUNTED_FILES, OWN_FILE
+from cli.container.inputs import DIRECTORY, Inputs, Mount, is_within, parse_mounts
+from cli.container.node_settings import derive_settings
+from cli.container.settings import read_container
+from cluster.config.keys import EPHEMERAL_LOG_DIR
+from cluster.config.values import ConfigError
+
+OWN = "/var/lib/blumfeld"
+VOLUMES = (OWN, "/var/lib/kafka/data", "/bitnami", "/tmp/kafka-logs", "/tmp/kraft-combined-logs", "/kafka")
+SECURED = b"listeners=SASL_PLAINTEXT://:9092\nsasl.enabled.mechanisms=SCRAM-SHA-256\n"
+ROLES = {"KAFKA_PROCESS_ROLES": "broker,controller"}
+MAP = "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP"
+
+
+def derive(variables=(), volumes=(), files=(), data=()):
+    """`data` lists the directories in which a node has run."""
+    content = (
+        dict.fromkeys(volumes, DIRECTORY) | {f"{each}/meta.properties": b"blumfeld" for each in data} | dict(files)
+    )
+    mounts = dict.fromkeys(("/", OWN), Mount(is_lasting=False)) | dict.fromkeys((*volumes, *dict(files)), Mount())
+    return derive_settings(Inputs(dict(variables), content.get, mounts, "c0ffee"))
+
+
+def said(settings):
+    return "\n".join(settings.node.warnings)
+
+
+@pytest.mark.parametrize("volumes", [each for size in (0, 1, 2) for each in combinations(VOLUMES, size)])
+def test_the_data_goes_to_a_volume_and_any_other_volume_is_named(volumes):
+    settings = derive(volumes=volumes)
+    config = settings.config()
+    used = [each for each in volumes if is_within(config.log_dir, each)]
+    assert bool(used) == bool(volumes) != config.properties.boolean(EPHEMERAL_LOG_DIR)
+    assert all(f"volume at {each} is not used" in said(settings) for each in set(volumes) - {*used, OWN})
+
+
+@pytest.mark.parametrize("volume", VOLUMES[1:])
+def test_earlier_data_stays_in_use_until_it_is_moved_as_the_warning_says(volume):
+    settings = derive(volumes=[volume], data=[OWN])
+    assert settings.config().log_dir == OWN
+    target = said(settings).partition(f"move the files of {OWN} to ")[2]
+    moved = derive(volumes=[volume], data=[target])
+    assert (moved.config().log_dir, said(moved), is_within(target, volume)) == (target, "", True)
+    assert "the data in " in said(derive(volumes=[volume], data=[OWN, target]))
+
+
+@pytest.mark.parametrize(
+    ("variables", "volume"),
+    [({"KAFKA_LOG_DIRS": "/tmp/logs"}, "/var/lib/kafka/data"), ({}, "/var/lib/kafak"), (ROLES, "/kafka")],
+)
+def test_a_volume_beside_an_ephemeral_directory_is_named_with_a_cure(variables, volume):
+    target = said(derive(variables, [volume])).partition("set KAFKA_LOG_DIRS=")[2]
+    assert (target, said(derive({"KAFKA_LOG_DIRS": target}, [volume]))) == (volume, "")
+
+
+@pytest.mark.parametrize(
+    ("source", "kind", "is_lasting"),
+    [
+        ("/var/lib/docker/volumes/shop_data/_data", "ext4", True),
+        (f"/var/lib/docker/volumes/{'a1' * 32}/_data", "ext4", False),
+        ("/var/lib/kubelet/pods/1/volumes/kubernetes.io~empty-dir/data", "xfs", False),
+        ("/", "tmpfs", False),
+        ("/data", "tmpfs", True),
+        ("/", "ceph", True),
+    ],
+)
+def test_a_mount_lasts_unless_it_is_known_to_end_with_its_container(source, kind, is_lasting):
+    line = rf"9 1 8:1 {source} /my\040data ro,relatime master:1 - {kind} /dev/sda rw"
+    assert parse_mounts(line) == {"/my data": Mount(is_lasting, is_writable=False)}
+
+
+@pytest.mark.parametrize("path", [*MOUNTED_FILES, OWN_FILE, APACHE_DEFAULT_FILE])
+@pytest.mark.parametrize("mistake", ["directory", "broken link", "file as its directory"])
+def test_a_config_path_is_used_or_refused(tmp_path, path, mistake):
+    assert derive(files={path: SECURED}).config().is_secured
+    file = tmp_path / path[1:]
+    file.parent.mkdir(parents=True)
+    if mistake == "directory":
+        file.mkdir()
+    elif mistake == "broken link":
+        file.symlink_to("missing")
+    else:
+        file.parent.rmdir()
+        file.parent.write_bytes(SECURED)
+    with pytest.raises(ConfigError, match="cannot be read"):
+        read_container({}, tmp_path)
+
+
+def test_two_mounted_files_are_refused():
+    with pytest.raises(ConfigError, match="mount only one"):
+        derive(files=dict.fromkeys(MOUNTED_FILES[:2], SECURED))
+
+
+@pytest.mark.parametrize("path", [APACHE_DEFAULT_FILE, "/mnt/shared/config/sever.properties", "/a/server.properties"])
+def test_a_file_that_kafka_would_not_read_either_is_named(path):
+    assert f"reads no settings from {path}" in said(derive(ROLES, files={path: SECURED}))
+
+
+def test_a_file_that_earlier_releases_did_not_read_hides_no_data():
+    given = {"files": {APACHE_DEFAULT_FILE: b"log.dirs=/tmp/logs"}, "data": [OWN]}
+    with pytest.raises(ConfigError, match=f"set KAFKA_LOG_DIRS={OWN}"):
+        derive(**given)
+    assert derive({"KAFKA_LOG_DIRS": OWN}, **given).config().log_dir == OWN
+
+
+@pytest.mark.parametrize(
+    ("key", "value"),
+    [
+        ("LISTENERS", "PLAINTEXT://:9092"),
+        ("LISTENER_SECURITY_PROTOCOL_MAP", "SASL_PLAINTEXT:PLAINTEXT"),
+        ("SSL_CLIENT_AUTH", "none"),
+        ("ALLOW_EVERYONE_IF_NO_ACL_FOUND", "true"),
+    ],
+)
+def test_no_variable_weakens_bitnamis_file(key, value):
+    files = {MOUNTED_FILES[2]: SECURED + b"ssl.client.auth=required\nauthorizer.class.name=Any"}
+    assert derive({"KAFKA_CFG_NODE_ID": "5"}, files=files).node.values["node.id"] == "5"
+    with pytest.raises(ConfigError, match="less protected"):
+        derive({f"KAFKA_CFG_{key}": value}, files=files)
+
+
+@pytest.mark.parametrize(
+    "demand",
+    [
+        {"KAFKA_SSL_CLIENT_AUTH": "required"},
+        {"KAFKA_LISTENER_NAME_OUT_PLAIN_SASL_JAAS_CONFIG": "Module required;"},
+        {"KAFKA_OPTS": "-Djava.security.auth.login.config=/users.conf"},
+        {"KAFKA_SSL_KEYSTORE_FILENAME": "kafka.jks"},
+    ],
+)
+@pytest.mark.parametrize("listeners", [{}, {"KAFKA_LISTENERS": "OUT://:9092"}])
+def test_a_listener_is_open_beside_security_settings_only_if_a_setting_says_so(demand, listeners):
+    assert not derive(listeners).config().is_secured
+    with pytest.raises(ConfigError, match="asks for security"):
+        derive(listeners | demand).config()
+    settings = derive({"KAFKA_LISTENERS": "OUT://:9092", MAP: "OUT:PLAINTEXT"} | demand)
+    assert "no listener is protected by" in "".join(settings.config().properties.warnings)
