@@ -150,7 +150,7 @@ class BrokerServer:
         self._stopping: asyncio.Future[None] | None = None
         self._restarting: asyncio.Future[None] | None = None
         self._link_settings = LinkSettings(
-            heartbeat_interval_ms=self._properties.integer("broker.heartbeat.interval.ms")
+            heartbeat_interval_ms=self._properties.integer("broker.heartbeat.interval.ms"), timeouts=config.timeouts
         )
         self._live = LiveProperties(config.properties, self._dynamic_configs)
         self._configs = TopicConfigs(config.properties, config.node_id)
@@ -386,7 +386,7 @@ class BrokerServer:
             broker_id=config.node_id,
             clock=clock,
             image=lambda: replicas.image,
-            lease_ms=self._properties.integer("broker.session.timeout.ms"),
+            timeouts=config.timeouts,
         )
         witnesses = Witnesses(
             peers=peers,
@@ -420,6 +420,7 @@ class BrokerServer:
             exit_disk_full=self._exit_disk_full,
             objects=self._objects,
             witnesses=witnesses,
+            lease=peers.lease,
         )
         logs.catalog.on_failure = self._on_storage_error
         self._repair = repair = LogRepair(
@@ -455,8 +456,9 @@ class BrokerServer:
             is_short_of_space=lambda: maintenance.is_short_of_space,
             unreachable_brokers=peers.unreachable,
             stalled_followers=lambda: stalled_followers(
-                replicas.active_leaderships.leaderships, replicas.image, clock.now_ms()
+                replicas.active_leaderships.leaderships, replicas.image, clock.now_ms() - config.timeouts.progress_ms
             ),
+            lease=peers.lease,
         )
         full_disk = FullDisk(
             broker_id=config.node_id,
@@ -562,6 +564,7 @@ class BrokerServer:
             ("sync-states", replicas.sync_states.run(flusher)),
             ("periodic-views", polling.run_periodic_rounds(lambda: witnesses.warnings() + setup.for_log(link.image))),
             ("quick-views", polling.run_quick_rounds()),
+            ("patient-views", polling.run_patient_rounds()),
             ("controller-silence", polling.watch_controllers(link.heartbeat_overdue_ms, redirects.check)),
             ("isr", isr_updater.run()),
             ("deadlines", isr_updater.run_timers()),

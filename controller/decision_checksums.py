@@ -22,6 +22,7 @@ from cluster.metadata.serde import codec
 from cluster.seams import Clock, Disk, Net, Quorum, Unavailable
 from cluster.storage import replace_file
 from cluster.structures.bounded_dicts import evict_oldest
+from cluster.timeouts import ATTEMPT_MS
 from controller.machine import RECENT_DECISIONS_MAX, RecentDecision
 from controller.raft.barrier import StorageCorrupt
 
@@ -30,7 +31,6 @@ log = logging.getLogger(__name__)
 #: In the controller's directory. Only its presence counts; its text is for the operator.
 MARKER_FILE: Final = "wrong-metadata"
 INTERVAL_MS: Final = 1000
-_CALL_TIMEOUT_MS: Final = 1000
 #: How many records are encoded between two pauses.
 _STEP_RECORDS: Final = 200
 _NO_CAUSE: Final = Cause(event="", rule="")
@@ -170,7 +170,7 @@ class DecisionChecksums:
         request = codec(ChecksumsRequest).encode(ChecksumsRequest(after_index=self._agreed_indexes[peer]))
         try:
             return codec(ChecksumsResponse).decode(
-                await self._net.call(address, CHECKSUMS, request, _CALL_TIMEOUT_MS, receiver=controller_name(peer))
+                await self._net.call(address, CHECKSUMS, request, ATTEMPT_MS, receiver=controller_name(peer))
             )
         except (Unavailable, ValueError):
             return None

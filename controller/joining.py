@@ -18,12 +18,12 @@ from cluster.metadata.messages import CHANGE_VOTERS, ChangeVotersRequest, Status
 from cluster.metadata.results import AppliedCommand, CommandFailed
 from cluster.metadata.serde import codec
 from cluster.seams import Clock, Net, Quorum, Unavailable
+from cluster.timeouts import ATTEMPT_MS
 
 log = logging.getLogger(__name__)
 
 _INTERVAL_MS: Final = 200
 _VOTER_INTERVAL_MS: Final = 1000
-_STATUS_TIMEOUT_MS: Final = 1000
 _JOIN_TIMEOUT_MS: Final = 5000
 
 
@@ -101,7 +101,7 @@ class Joining:
 
     async def _status_or_error(self, address: Endpoint) -> StatusResponse | str:
         try:
-            return await request_status(self._net, address, _STATUS_TIMEOUT_MS)
+            return await request_status(self._net, address, ATTEMPT_MS)
         except (Unavailable, ValueError) as error:
             return str(error)
 

@@ -1,10 +1,13 @@
 """Track broker liveness with leases and probes, and decide when to propose fencing or unfencing.
 
-- A heartbeat renews a broker's lease. When the lease expires, the broker is fenced.
-- When a session stream breaks, the broker is probed immediately. It is fenced if there is no response or a different
-  incarnation responds. Otherwise its lease keeps running, and it is probed until it reconnects.
-- A newly active controller grants every unfenced broker a fresh lease, and soon probes the brokers that have not opened
-  a session. It probes the broker on the former controller's node immediately, as both often fail together.
+Proof acts at once, and silence waits for the lease.
+
+- A heartbeat renews a broker's lease. When the lease expires, the broker is fenced, unless it is the only broker.
+- A broker without a session is probed. A closed port or a different incarnation proves its death.
+- The address of a killed container is silent, but its kernel has closed its connections, which no live node does for
+  silence within the lease. So a silent probe counts after the end of the broker's session, after the death of the
+  active controller on its node, and once another process claims its id.
+- A newly active controller grants every unfenced broker a whole lease.
 - A failed broker is fenced once no other broker is in doubt, together with all that have failed by then. One at a time,
   each dead broker would be elected in turn, and only the last ones would stay eligible.
 - Leases are paused while this process is stalled, because it may have missed heartbeats.
@@ -17,12 +20,15 @@ idempotent and are repeated until the metadata reflects them. Differs from Kafka
 broken stream is what makes failover take less than a second.
 """
 
+from enum import Enum, auto
+
 from cluster.ids import Endpoint, Uuid
 from cluster.metadata.commands import FailedBroker
 from cluster.metadata.image import BrokerImage, MetadataImage
 from cluster.metadata.messages import Heartbeat, HeartbeatAnswer
 from cluster.metadata.releases import V0_7
 from cluster.structures.value_class import value_class
+from cluster.timeouts import ATTEMPT_MS, Timeouts
 
 _COMPETING_REGISTRATION = "another process tried to register with its id"
 _STOPPED = "it completed its controlled shutdown"
@@ -37,8 +43,13 @@ class LivenessSettings:
     probe_interval_ms: int = 300
     repeat_ms: int = 500
     tick_ms: int = 100
-    #: For how long a broker may lack metadata and apply none, unless the session timeout is longer.
-    metadata_timeout_ms: int = 15_000
+
+
+class NoResponse(Enum):
+    """How a probe has failed."""
+
+    PORT_CLOSED = auto()
+    SILENCE = auto()
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
@@ -100,6 +111,8 @@ class _BrokerState:
         self.probe_reason = ""
         #: Whether a heartbeat or a probe has shown it to be alive since its last session ended.
         self.has_responded = False
+        #: Whether more than silence suggests its death, so that a silent probe counts.
+        self.is_suspected = False
         #: Why and since when it is to be fenced.
         self.failure: tuple[str, int] | None = None
         #: For each proposal type, the time before which it is not repeated.
@@ -114,6 +127,8 @@ class Liveness:
         self._brokers: dict[int, _BrokerState] = {}
         self._active = False
         self._ticked_ms = 0
+        #: Until then a live broker may have closed its session, because this controller was stalled.
+        self._excused_until_ms = 0
         self._offset = -1
         self._fences_together = False
 
@@ -127,12 +142,12 @@ class Liveness:
             state.probe_at_ms = state.grace_until_ms = now_ms + self._settings.connect_grace_ms
             state.probe_reason = "it did not connect to the new controller"
 
-    def on_controller_replaced(self, node_id: int, now_ms: int) -> list[Effect]:
-        """Probe the broker on node `node_id`, whose controller this one has just replaced."""
+    def on_controller_replaced(self, node_id: int, now_ms: int, *, has_hung_up: bool) -> list[Effect]:
+        """Probe the broker on node `node_id`, whose controller this one has replaced. Both often die together."""
         state = self._brokers.get(node_id)
         if state is None or state.broker.fenced:
             return []
-        state.grace_until_ms = now_ms
+        state.grace_until_ms, state.is_suspected = now_ms, has_hung_up
         # The others are probed too, so that they are no longer in doubt when this broker is to be fenced.
         probed = [each for each in self._brokers.values() if each is state or self._is_in_doubt(each, now_ms)]
         return [probe for each in probed for probe in self._probe(each, now_ms)]
@@ -168,7 +183,7 @@ class Liveness:
         if state is None:
             return []
         state.session, state.has_responded, state.failure = session, True, None
-        state.grace_until_ms = 0
+        state.grace_until_ms, state.is_suspected = 0, False
         state.lease_until_ms = now_ms + self._settings.session_timeout_ms
         if heartbeat.applied_offset > state.applied_offset or heartbeat.applied_offset >= self._offset:
             state.behind_since_ms = None
@@ -204,6 +219,7 @@ class Liveness:
             return []
         if state.was_allowed_to_stop:
             return self._fence(state, _STOPPED, now_ms)
+        state.is_suspected = now_ms >= self._excused_until_ms and not self._is_silent(state, now_ms)
         state.probe_reason = "its connection to the controller broke"
         return self._probe(state, now_ms)
 
@@ -214,11 +230,11 @@ class Liveness:
             return []
         if now_ms < state.probe_at_ms and state.probe_reason == _COMPETING_REGISTRATION:
             return []
-        state.probe_reason = _COMPETING_REGISTRATION
+        state.probe_reason, state.is_suspected = _COMPETING_REGISTRATION, True
         return self._probe(state, now_ms)
 
-    def on_probe(self, broker_id: int, broker_epoch: int, responder: Uuid | None, now_ms: int) -> list[Effect]:
-        """Handle a probe result. `responder` is the incarnation that responded, or None if none did."""
+    def on_probe(self, broker_id: int, broker_epoch: int, responder: Uuid | NoResponse, now_ms: int) -> list[Effect]:
+        """Handle a probe result. `responder` is the incarnation that responded, if any did."""
         state = self._brokers.get(broker_id)
         if state is None or state.broker.broker_epoch != broker_epoch:
             return []
@@ -227,11 +243,13 @@ class Liveness:
         if state.broker.fenced:
             return []
         if responder == state.broker.incarnation_id:
-            state.has_responded = True
+            state.has_responded, state.is_suspected = True, False
             return self._due_fences(now_ms)
-        if responder is not None:
+        if not isinstance(responder, NoResponse):
             return self._fence(state, f"{state.probe_reason} and a new process responds at its address", now_ms)
         if state.session is not None or now_ms < state.grace_until_ms or self._was_stalled(now_ms):
+            return []
+        if responder is NoResponse.SILENCE and not state.is_suspected:
             return []
         return self._fence(state, f"{state.probe_reason} and it did not respond to a probe", now_ms)
 
@@ -249,16 +267,18 @@ class Liveness:
         late_ms, was_stalled = self._late_ms(now_ms), self._was_stalled(now_ms)
         self._ticked_ms = now_ms
         full_lease_until_ms = now_ms + timeout_ms
+        if was_stalled:
+            self._excused_until_ms = now_ms + ATTEMPT_MS
         effects: list[Effect] = []
         for _, state in sorted(self._brokers.items()):
             state.lease_until_ms = (
                 full_lease_until_ms if was_stalled else min(state.lease_until_ms + late_ms, full_lease_until_ms)
             )
             if was_stalled:
-                state.behind_since_ms = None
+                state.behind_since_ms, state.is_suspected = None, False
             if state.broker.fenced:
                 continue
-            if now_ms >= state.lease_until_ms:
+            if now_ms >= state.lease_until_ms and len(self._brokers) > 1:
                 effects += self._fence(state, f"it sent no heartbeat for {timeout_ms / 1000:.1f} s", now_ms)
             elif state.session is None and state.was_allowed_to_stop:
                 effects += self._fence(state, _STOPPED, now_ms)
@@ -267,7 +287,7 @@ class Liveness:
         return effects + self._fence_without_metadata(now_ms) + self._due_fences(now_ms)
 
     def _fence_without_metadata(self, now_ms: int) -> list[Effect]:
-        timeout_ms = max(self._settings.metadata_timeout_ms, self._settings.session_timeout_ms)
+        timeout_ms = Timeouts(self._settings.session_timeout_ms).progress_ms
         unfenced = [state for state in self._brokers.values() if not state.broker.fenced]
         behind = {state: state.behind_since_ms for state in unfenced if state.behind_since_ms is not None}
         if 2 * len(behind) >= len(unfenced):
@@ -332,8 +352,11 @@ class Liveness:
 
     def _is_in_doubt(self, state: _BrokerState, now_ms: int) -> bool:
         """Return whether an unfenced broker is neither known to have failed, nor known to be alive."""
-        is_silent = 2 * (state.lease_until_ms - now_ms) < self._settings.session_timeout_ms
-        return not state.broker.fenced and state.failure is None and (is_silent or not state.has_responded)
+        is_alive = state.has_responded and not self._is_silent(state, now_ms)
+        return not state.broker.fenced and state.failure is None and not is_alive
+
+    def _is_silent(self, state: _BrokerState, now_ms: int) -> bool:
+        return 2 * (state.lease_until_ms - now_ms) < self._settings.session_timeout_ms
 
     def _probe(self, state: _BrokerState, now_ms: int) -> list[Effect]:
         if state.is_probe_in_flight:

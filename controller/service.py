@@ -208,7 +208,9 @@ class ControllerService:
         if not self._quorum.is_leader or self._quorum.term != term:
             return False
         self._active_term = term
-        self._sessions.activate(self._log.image, self._former_leader)
+        former = self._former_leader
+        has_hung_up = former is not None and self._quorum.has_hung_up(former)
+        self._sessions.activate(self._log.image, former, has_hung_up=has_hung_up)
         for task in self._tasks:
             task.activate(self._log.image)
         log.info("controller %d is now active, as the leader of term %d", self._quorum.node_id, term)

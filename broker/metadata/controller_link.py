@@ -14,6 +14,7 @@ from broker.metadata.link.history import query_history
 from broker.metadata.link.session import BrokerSession, LogReports
 from broker.metadata.link.submitter import CommandSubmitter
 from broker.metadata.link.watch import MetadataWatch
+from broker.peer_state.lease import Lease
 from cluster.ids import Endpoint
 from cluster.metadata.commands import CommandOf
 from cluster.metadata.history import HistoryPage, HistoryQuery
@@ -46,6 +47,7 @@ class ControllerLink:
         is_short_of_space: Callable[[], bool],
         unreachable_brokers: Callable[[], tuple[int, ...]] = tuple,
         stalled_followers: Callable[[], tuple[int, ...]] = tuple,
+        lease: Lease | None = None,
     ) -> None:
         self._spawner = spawner
         self._context = context = LinkContext(
@@ -63,6 +65,7 @@ class ControllerLink:
             is_short_of_space,
             unreachable_brokers,
             stalled_followers,
+            lease or Lease(),
         )
         self._tasks: list[Task] = []
 

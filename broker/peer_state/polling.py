@@ -14,7 +14,7 @@ from typing import Final
 from google.protobuf.message import DecodeError
 
 from broker.clocks import SKEW_MS_MAX
-from broker.peer_state.table import TICK_MS, TIMEOUT_MS, PeerTable
+from broker.peer_state.table import TICK_MS, PeerTable
 from cluster.ids import Endpoint
 from cluster.metadata.controller_status import request_status
 from cluster.metadata.image import BrokerImage, MetadataImage
@@ -23,6 +23,7 @@ from cluster.rpc.broker_pb2 import PingResponse
 from cluster.rpc.replication_pb2 import BrokerView
 from cluster.seams import Net, Refused, Unavailable
 from cluster.tasks.wakeup import Wakeup
+from cluster.timeouts import ATTEMPT_MS
 
 log = logging.getLogger(__name__)
 
@@ -61,7 +62,7 @@ class Polling:
         self._skewed: set[int] = set()
         #: The Metadata requests that wait for the next quick round. A running round may predate a failure.
         self._callers: list[Wakeup] = []
-        self._periodic_due, self._quick_due = Wakeup(), Wakeup()
+        self._periodic_due, self._quick_due, self._patient_due = Wakeup(), Wakeup(), Wakeup()
         self._clock.on_outvoted = self._periodic_due.set
         net.serve_call(PING, self._serve_ping)
         net.serve_call(READ_VIEW, self._serve_view)
@@ -97,6 +98,13 @@ class Polling:
             for caller in callers:
                 caller.set()
 
+    async def run_patient_rounds(self) -> None:
+        """Give the brokers that miss the other rounds a whole lease to respond: a slow broker is not unreachable."""
+        peers = self._peers
+        while True:
+            await self._patient_due.wait()
+            await asyncio.gather(*(self._read_view(each, peers.timeouts.silence_ms) for each in peers.silent()))
+
     def on_image(self, image: MetadataImage) -> None:
         if image.brokers is not self._asked:
             self._periodic_due.set()
@@ -115,17 +123,19 @@ class Polling:
                 await asyncio.gather(*calls)
                 peers.on_round(controllers)
                 self._asked = brokers
+                if peers.silent():
+                    self._patient_due.set()
                 logged, current = current, warnings()
                 for text in current:
                     if text not in logged:
                         log.warning("%s", text)
                 await self._clock.sleep_ms(PAUSE_MS)
 
-    async def _read_view(self, broker: BrokerImage) -> None:
+    async def _read_view(self, broker: BrokerImage, timeout_ms: int = ATTEMPT_MS) -> None:
         asked_ms, has_view = self._clock.now_ms(), broker.feature_level_max >= V0_8.level
         try:
             method = READ_VIEW if has_view else READ_CLOCK
-            response = await self._net.call(broker.node_endpoint, method, b"", TIMEOUT_MS, receiver=broker.name)
+            response = await self._net.call(broker.node_endpoint, method, b"", timeout_ms, receiver=broker.name)
             view = BrokerView.FromString(response) if has_view else BrokerView(wall_ms=_WALL_TIME.unpack(response)[0])
             if has_view and view.broker_id != broker.broker_id:
                 raise Unavailable("a broker of 0.8.0 has responded to a call for another")
@@ -140,7 +150,7 @@ class Polling:
     async def _read_controller(self, node_id: int, address: Endpoint) -> None:
         asked_ms = self._clock.now_ms()
         try:
-            status = await request_status(self._net, address, TIMEOUT_MS, node_id)
+            status = await request_status(self._net, address, ATTEMPT_MS, node_id)
         except (Unavailable, ValueError):
             return
         if status.wall_ms is not None and self._peers.is_prompt(asked_ms):

@@ -9,21 +9,17 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from broker.clocks import AgreedClock
+from broker.peer_state.lease import Lease
 from cluster.metadata.image import BrokerImage, MetadataImage
 from cluster.metadata.releases import V0_7
+from cluster.timeouts import ATTEMPT_MS, Timeouts
 
-#: The timeout of each call to another node.
-TIMEOUT_MS: Final = 1000
-#: For how long a response counts as recent. A broker that fails for longer is unreachable.
+#: For how long a response counts as recent.
 RECENT_MS: Final = 5000
 #: The interval of `on_tick` while a heartbeat response is overdue. The other brokers are then asked at each tick.
 TICK_MS: Final = 250
-#: How long a heartbeat response must be overdue. With the default interval, the broker's lease has then expired.
-OVERDUE_MS: Final = 1500
 #: How long the metadata may take to arrive once the controllers respond again.
 CATCH_UP_MS: Final = 1000
-#: How long the fencing of a dead broker may take beyond its lease.
-FENCING_MS: Final = 3000
 _NEVER_MS: Final = -(1 << 62)
 
 
@@ -52,12 +48,13 @@ class PeerTable:
     """`image` returns the metadata that the replicas have applied. Each `asked_ms` is when a call began."""
 
     def __init__(
-        self, *, broker_id: int, clock: AgreedClock, image: Callable[[], MetadataImage], lease_ms: int
+        self, *, broker_id: int, clock: AgreedClock, image: Callable[[], MetadataImage], timeouts: Timeouts
     ) -> None:
         self.broker_id = broker_id
         self.clock = clock
         self.image = image
-        self._lease_ms = lease_ms
+        self.timeouts = timeouts
+        self.lease = Lease(timeouts)
         self._brokers: dict[int, _Broker] = {}
         #: By node id. A controller's reading replaces that of its node's broker.
         self._readings: dict[int, _Reading] = {}
@@ -68,7 +65,7 @@ class PeerTable:
         self.controller_silence_ms = 0
         self._stalled_ms = 0
         self._tick_due_ms = clock.now_ms()
-        #: When the controllers were last silent for OVERDUE_MS, and when that or a stall as long was last so.
+        #: When the controllers were last silent, and when that or a stall as long was last so.
         self._silent_ms = _NEVER_MS
         self._uninformed_ms = clock.now_ms()
 
@@ -80,13 +77,24 @@ class PeerTable:
         late_ms = max(0, now_ms - self._tick_due_ms)
         self._stalled_ms = max(0, min(self._stalled_ms + late_ms, heartbeat_overdue_ms))
         self.controller_silence_ms = heartbeat_overdue_ms - self._stalled_ms
-        if self.controller_silence_ms >= OVERDUE_MS:
+        if late_ms >= ATTEMPT_MS:
+            for row in self._brokers.values():
+                # The broker may have started during the stall.
+                row.is_down = row.is_down and row.asked_ms > self._tick_due_ms
+        self.lease.dead_brokers = frozenset(each for each, row in self._brokers.items() if row.is_down)
+        if self.are_controllers_silent:
             self._silent_ms = now_ms
-        if max(heartbeat_overdue_ms, late_ms) >= OVERDUE_MS:
+            # From now on the followers show whether this broker still leads: see `broker.replication.isolation`.
+            self.lease.renew(now_ms, now_ms)
+        if max(heartbeat_overdue_ms, late_ms) >= self.timeouts.overdue_ms:
             self._uninformed_ms = now_ms
         pause_ms = TICK_MS if self.may_lack_metadata() else TICK_MS + max(0, -heartbeat_overdue_ms)
         self._tick_due_ms = now_ms + pause_ms
         return pause_ms
+
+    @property
+    def are_controllers_silent(self) -> bool:
+        return self.controller_silence_ms >= self.timeouts.overdue_ms
 
     def may_lack_metadata(self) -> bool:
         """Return whether the controllers are silent, or have been until a moment ago."""
@@ -95,8 +103,12 @@ class PeerTable:
     def alive_since_ms(self) -> int:
         """Return a time such that this broker would know of the fencing of each broker that was dead by then."""
         now_ms = self.clock.now_ms()
-        since_ms = now_ms - self._lease_ms - FENCING_MS
-        return since_ms if self._uninformed_ms <= since_ms and now_ms - self._tick_due_ms < OVERDUE_MS else _NEVER_MS
+        since_ms = now_ms - self.timeouts.fencing_ms
+        return (
+            since_ms
+            if self._uninformed_ms <= since_ms and now_ms - self._tick_due_ms < self.timeouts.overdue_ms
+            else _NEVER_MS
+        )
 
     # The other brokers.
 
@@ -115,6 +127,7 @@ class PeerTable:
 
     def on_response(self, broker: BrokerImage, asked_ms: int, wall_ms: int, metadata_offset: int | None) -> None:
         row, is_prompt = self._row(broker), self.is_prompt(asked_ms)
+        row.failing_since_ms = None
         if asked_ms >= row.asked_ms:
             heard_ms = self.clock.now_ms() if is_prompt else row.heard_ms
             self._brokers[broker.broker_id] = _Broker(asked_ms, heard_ms, metadata_offset)
@@ -132,7 +145,11 @@ class PeerTable:
 
     def is_prompt(self, asked_ms: int) -> bool:
         """Return False if this process was stalled during a call, which may have failed or aged for that reason."""
-        return self.clock.now_ms() - asked_ms <= TIMEOUT_MS + TICK_MS
+        return self.clock.now_ms() - asked_ms <= ATTEMPT_MS + TICK_MS
+
+    def silent(self) -> list[BrokerImage]:
+        """Return the unfenced brokers whose last call has failed without finding a closed port."""
+        return [each for each in self.unfenced() if self._row(each).is_down is False]
 
     def unreachable(self) -> tuple[int, ...]:
         """Return the unfenced brokers to which all calls have failed for a while."""
@@ -140,7 +157,8 @@ class PeerTable:
         return tuple(
             broker_id
             for broker_id, row in sorted(rows.items())
-            if row.failing_since_ms is not None and row.asked_ms + TIMEOUT_MS - row.failing_since_ms > RECENT_MS
+            if row.failing_since_ms is not None
+            and row.asked_ms + ATTEMPT_MS - row.failing_since_ms > self.timeouts.fencing_ms
         )
 
     def is_current(self, *, unless_down: bool) -> bool:

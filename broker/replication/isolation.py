@@ -2,7 +2,8 @@
 
 A broker learns of an election from the controllers, or when its followers unsubscribe. Once it hears from neither, it
 is either cut off and already replaced, or the only survivor, and it cannot tell which. It therefore keeps serving reads
-of these partitions, but acknowledges no write that its successor would lack.
+of these partitions, but acknowledges no write that its successor would lack. Only closed ports tell: if all possible
+successors are dead, the broker takes writes with acks=1 and acks=0.
 
 Silent controllers alone prove nothing: if each other broker is down or has no newer metadata, clients have no better
 broker to go to.
@@ -11,21 +12,16 @@ Differs from Kafka, whose isolated leader acknowledges writes with acks=1 for as
 """
 
 from collections.abc import Callable, Iterable
-from typing import Final
 
-from broker.peer_state.table import OVERDUE_MS, PeerTable
+from broker.peer_state.table import PeerTable
 from broker.replication.partition import Partition
-from broker.replication.roles import LeaderRole
-
-#: A heartbeat response that is overdue for this long is not explained by an election of the controllers.
-CUT_OFF_MS: Final = 5000
 
 
 class Isolation:
     """`leaders` returns the partitions that this broker leads according to its metadata."""
 
     def __init__(self, leaders: Callable[[], Iterable[Partition]], peers: PeerTable) -> None:
-        self._peers = peers
+        self.peers = peers
         self._leaders = leaders
         #: The partitions that are marked as isolated.
         self.partitions: list[Partition] = []
@@ -36,9 +32,9 @@ class Isolation:
 
     def on_tick(self) -> None:
         """Mark the isolated partitions, and unmark the others. Call it after each tick of the table."""
-        peers = self._peers
+        peers = self.peers
         candidates: Iterable[Partition] = ()
-        if peers.controller_silence_ms >= OVERDUE_MS:
+        if peers.are_controllers_silent:
             candidates = self._leaders()
         elif peers.may_lack_metadata():
             candidates = [partition for partition in self.partitions if partition.is_isolated]
@@ -51,14 +47,12 @@ class Isolation:
         self.partitions = list(isolated)
         is_unconfirmed = peers.may_lack_metadata() and not peers.is_current(unless_down=True)
         self.may_be_stale = bool(isolated) or is_unconfirmed
-        # A firewall can look like a closed port. So a confirmation keeps the clients here, but allows no write.
-        self.is_cut_off = is_unconfirmed and (bool(isolated) or peers.controller_silence_ms >= CUT_OFF_MS)
+        self.is_cut_off = is_unconfirmed and (
+            bool(isolated) or peers.controller_silence_ms >= peers.timeouts.fencing_ms
+        )
 
 
 def _has_lost_its_followers(partition: Partition) -> bool:
     """Return whether another replica could win a clean election, and no such replica follows this leader."""
-    role, image = partition.role, partition.image
-    if not isinstance(role, LeaderRole) or image is None:
-        return False
-    successors = [each for broker, each in role.followers.items() if broker in role.isr.maximal or broker in image.elr]
-    return bool(successors) and all(each.request_echo is None for each in successors)
+    successors = {} if partition.leadership is None else partition.leadership.successors()
+    return bool(successors) and all(each.request_echo is None for each in successors.values())

@@ -5,11 +5,12 @@ raises `KafkaError`, and passes an OSError of the log on. Sources: KIP-207, KIP-
 """
 
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Container, Mapping
 from typing import Final
 
 from broker.log.append.validator import AppendOrigin
 from broker.log.partition_log import AppendInfo, PartitionLog
+from broker.peer_state.lease import Lease
 from broker.replication import takeover
 from broker.replication.config import ReplicationConfig
 from broker.replication.full_disks import FullDisks, may_use_reserve
@@ -21,7 +22,7 @@ from broker.replication.isr import (
     committed_epoch,
     counted_replicas,
 )
-from broker.replication.roles import LeaderRole, ProduceWaiter
+from broker.replication.roles import FollowerProgress, LeaderRole, ProduceWaiter
 from broker.replication.watchers import Watchers
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition
@@ -86,7 +87,9 @@ class Leadership:
         watchers: Watchers,
         active: ActiveLeaderships,
         full_disks: FullDisks,
+        lease: Lease,
     ) -> None:
+        self._lease = lease
         self.log = log
         isr = CommittedIsr(isr=tuple(sorted(image.isr)), partition_epoch=image.partition_epoch)
         self.role = LeaderRole(image.leader, image.leader_epoch, log.log_end_offset, isr, {}, deque(), deque())
@@ -162,12 +165,22 @@ class Leadership:
         """Whether an append would need a full disk, so that only records which end transactions may be written."""
         return self._full_disks.includes_own or bool(self._full_eligible_replicas())
 
+    def successors(self) -> dict[int, FollowerProgress]:
+        """Return the followers that could win a clean election."""
+        electable = (*self.role.isr.maximal, *self._image.elr)
+        return {broker: each for broker, each in self.role.followers.items() if broker in electable}
+
+    def _is_last_alive(self) -> bool:
+        return self._lease.dead_brokers.issuperset(self.successors())
+
     def set_isolated(self, *, on: bool) -> None:
-        """Refuse all writes before they are appended, and end the requests that wait for the followers."""
+        """Refuse writes before they are appended, and end the requests that wait for the followers."""
         role = self.role
         was_isolated, role.is_isolated = role.is_isolated, on
         while on and role.waiters:
             role.waiters.popleft().complete(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        while on and role.lease_waiters and not self._is_last_alive():
+            role.lease_waiters.popleft().complete(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         if on and not was_isolated:
             self._notify_high_watermark()
 
@@ -199,7 +212,7 @@ class Leadership:
             role.check_in_sync(self.min_isr - (len(eligible) if origin is AppendOrigin.COORDINATOR else 0))
         elif acks == ACKS_ALL:
             role.check_in_sync(self.min_isr)
-        if role.is_isolated:
+        if role.is_isolated and (acks == ACKS_ALL or not self._is_last_alive()):
             raise self._isolation_error()
         info = self.log.append_as_leader(
             batches, role.leader_epoch, wall_ms, origin=origin, transaction_verified=transaction_verified
@@ -258,6 +271,23 @@ class Leadership:
         else:
             self.role.wait_for_disk(ProduceWaiter(end_offset, deadline_ms, complete))
 
+    def wait_for_successors(self, end_offset: int, deadline_ms: int, complete: Callable[[ErrorCode], None]) -> None:
+        """Call `complete` once, when no replica that may lead by now lacks the records below `end_offset`.
+
+        This serves acks=1 while the lease is in doubt. The high watermark would not do, as it stands still below
+        min.insync.replicas, and behind a dead follower that no controller removes from the ISR.
+        """
+        self.mark_active()
+        self.role.lease_waiters.append(ProduceWaiter(end_offset, deadline_ms, complete))
+        self._release_lease_waiters()
+
+    def _release_lease_waiters(self, ruled_out: Container[int] = ()) -> None:
+        """`ruled_out` are the followers that are known not to lead."""
+        offsets = (each.end_offset for broker, each in self.successors().items() if broker not in ruled_out)
+        lowest, waiters = min(offsets, default=self.log.log_end_offset), self.role.lease_waiters
+        while waiters and waiters[0].end_offset <= lowest:
+            waiters.popleft().complete(ErrorCode.NONE)
+
     def confirm(self, deadline_ms: int, complete: Callable[[ErrorCode], None]) -> None:
         """Check that this replica is still the leader, and call `complete` once with the outcome, now or later.
 
@@ -287,6 +317,9 @@ class Leadership:
 
     def on_tick(self, now_ms: int) -> None:
         self._end_grace_period(now_ms)
+        if self.role.lease_waiters:
+            lease = self._lease
+            self._release_lease_waiters(lease.dead_brokers if lease.is_in_doubt(now_ms) else self.role.followers)
         self.role.on_tick(self.log.log_end_offset, now_ms)
         if self._full_disks.brokers:
             # A follower may have acknowledged its records before the metadata said that its disk is full.
@@ -308,6 +341,8 @@ class Leadership:
             progress.disconnected_since_ms = None
             progress.on_end_offset(end_offset, self.log.log_end_offset, now_ms)
             self._advance_high_watermark()
+            if self.role.lease_waiters:
+                self._release_lease_waiters()
 
     def on_follower_disconnected(self, broker_id: int, broker_epoch: int, now_ms: int) -> None:
         """The follower's stream ended."""

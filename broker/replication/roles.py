@@ -109,6 +109,8 @@ class LeaderRole:
     waiters: deque[ProduceWaiter]
     #: Requests with acks=1 under group commit, sorted by `end_offset`.
     disk_waiters: deque[ProduceWaiter]
+    #: Requests with acks=1 that were appended while the broker's lease was in doubt, in the order of their arrival.
+    lease_waiters: deque[ProduceWaiter] = field(default_factory=deque)
     confirmations: list[Confirmation] = field(default_factory=list)
     #: The proposal behind a pending `isr`. It is resent until the controller responds.
     proposal: PartitionAlteration | None = None
@@ -127,14 +129,15 @@ class LeaderRole:
         """Take the waiting requests of the same replica's previous epoch."""
         assert previous.leader_epoch < self.leader_epoch
         self.waiters, self.disk_waiters = previous.waiters, previous.disk_waiters
+        self.lease_waiters = previous.lease_waiters
         self.grace_until_ms = previous.grace_until_ms
         self.confirmations, previous.confirmations = previous.confirmations, []
         for confirmation in self.confirmations:
             confirmation.missing = dict.fromkeys(self.isr.maximal)
 
     def resign(self) -> None:
-        waiters: tuple[ProduceWaiter | Confirmation, ...] = (*self.waiters, *self.disk_waiters, *self.confirmations)
-        self.waiters, self.disk_waiters, self.confirmations = deque(), deque(), []
+        waiters = self._all_waiters()
+        self.waiters, self.disk_waiters, self.lease_waiters, self.confirmations = deque(), deque(), deque(), []
         for waiter in waiters:
             waiter.complete(ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
@@ -147,6 +150,9 @@ class LeaderRole:
         }
 
     # Requests that wait.
+
+    def _all_waiters(self) -> tuple[ProduceWaiter | Confirmation, ...]:
+        return (*self.waiters, *self.disk_waiters, *self.lease_waiters, *self.confirmations)
 
     def check_in_sync(self, min_isr: int) -> None:
         in_sync = len(self.isr.isr) - self.disconnected
@@ -245,7 +251,7 @@ class LeaderRole:
         That is so if no request waits, and each follower is either in the ISR and caught up, or outside it and
         disconnected.
         """
-        if self.waiters or self.disk_waiters or self.confirmations or self.hands_over:
+        if self.waiters or self.disk_waiters or self.lease_waiters or self.confirmations or self.hands_over:
             return False
         isr = self.isr
         return isinstance(isr, CommittedIsr) and all(
@@ -269,12 +275,13 @@ class LeaderRole:
             and progress.disconnected_since_ms is not None
             and now_ms - progress.disconnected_since_ms > DISCONNECTED_MS
         )
-        waiters: tuple[ProduceWaiter | Confirmation, ...] = (*self.waiters, *self.disk_waiters, *self.confirmations)
+        waiters = self._all_waiters()
         expired = [waiter for waiter in waiters if waiter.deadline_ms <= now_ms]
         if expired:
             self.confirmations = [waiter for waiter in self.confirmations if waiter.deadline_ms > now_ms]
             self.waiters = deque(waiter for waiter in self.waiters if waiter.deadline_ms > now_ms)
             self.disk_waiters = deque(waiter for waiter in self.disk_waiters if waiter.deadline_ms > now_ms)
+            self.lease_waiters = deque(waiter for waiter in self.lease_waiters if waiter.deadline_ms > now_ms)
             for waiter in expired:
                 waiter.complete(ErrorCode.REQUEST_TIMED_OUT)
 

@@ -6,22 +6,18 @@ not stalled. Neither is a follower that only waits for a disk, because its strea
 """
 
 from collections.abc import Callable, Collection
-from typing import Final
 
 from broker.replication.leadership import Leadership
 from cluster.metadata.image import MetadataImage
 
-#: For how long a follower must have got no record of any partition. With the controller's wait, that is longer than
-#: blumfeld.disk.timeout.ms, so a follower whose disk hangs leaves the service first.
-STALLED_MS: Final = 15_000
 
-
-def stalled_followers(leaderships: Collection[Leadership], image: MetadataImage, now_ms: int) -> tuple[int, ...]:
+def stalled_followers(leaderships: Collection[Leadership], image: MetadataImage, since_ms: int) -> tuple[int, ...]:
     """Return the stalled followers, and ask each of them for an echo, which queues behind the batches on its stream.
 
-    `leaderships` must include all that have a follower which is subscribed and lacks records.
+    `leaderships` must include all that have a follower which is subscribed and lacks records. A stalled follower has
+    got no record since `since_ms`. With the controller's wait, that must be longer ago than blumfeld.disk.timeout.ms,
+    so that a follower whose disk hangs leaves the service first.
     """
-    since_ms = now_ms - STALLED_MS
     excused = {broker_id for broker_id, broker in image.brokers.items() if not broker.active}
     for leadership in leaderships:
         excused.update(each for each, progress in leadership.role.followers.items() if progress.reached_ms > since_ms)

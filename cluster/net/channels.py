@@ -3,11 +3,13 @@
 Nodes may restart on different ports, so the pool is bounded: the least recently used idle channel is closed first.
 An unused channel on loopback is closed too, because its pings wake grpcio's threads about 30 times a second. Others
 stay open: a new connection needs a name server that may be down, and round trips that may exceed a call's timeout.
+
+A channel that connects slowly goes on beside a further one, and the first that is ready serves.
 """
 
 import asyncio
 from collections import Counter, OrderedDict
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import Final
 
 import grpc
@@ -15,6 +17,7 @@ import grpc.aio
 
 from cluster.config.addresses import is_loopback
 from cluster.ids import Endpoint
+from cluster.net.connector import CONNECT_S
 from cluster.net.receivers import UNNAMED_S
 
 #: At this many channels, idle ones are closed. Channels in use are never closed.
@@ -24,8 +27,10 @@ CHANNELS_MAX: Final = 32
 FAILED_AGE_S: Final = 1.0
 #: A channel on loopback is closed after this long without a call or a stream. Periodic calls come more often.
 IDLE_S: Final = 5.0
+_SLOW_POLL_S: Final = 0.05
 
 _Key = tuple[Endpoint, str]
+_State = grpc.ChannelConnectivity
 
 
 class Channels:
@@ -42,7 +47,11 @@ class Channels:
         self._uses: Counter[grpc.aio.Channel] = Counter()
         #: The timer of each pooled channel on loopback that is not in use.
         self._idle_timers: dict[grpc.aio.Channel, asyncio.TimerHandle] = {}
-        self._closing: set[asyncio.Task[None]] = set()
+        #: The keys with a channel that was replaced while it was connecting, and goes on as if it were in use.
+        self._slow: set[_Key] = set()
+        #: The pooled channels for `ANY_RECEIVER` that have connected, and so have begun their `UNNAMED_S`.
+        self._expiring: set[grpc.aio.Channel] = set()
+        self._tasks: set[asyncio.Task[None]] = set()
         #: Held so that grpcio stays initialized. It shuts down when the last channel of the process is freed.
         self._last_closed: grpc.aio.Channel | None = None
 
@@ -51,23 +60,23 @@ class Channels:
 
     def acquire(self, peer: Endpoint, receiver: str) -> grpc.aio.Channel:
         """Acquire a channel for one call or stream. The caller must call `release` afterwards."""
-        key, loop = (peer, receiver), asyncio.get_running_loop()
-        channel = self._channels.get(key)
-        if channel is not None and self._has_failed(channel):
-            self.retire(channel)
-            channel = None
-        if channel is None:
-            self._evict_idle()
-            channel = self._channels[key] = self._dial(str(peer))
-            self._pooled[channel] = key, loop.time()
-            if not receiver:
-                loop.call_later(UNNAMED_S, self.retire, channel)
+        key = peer, receiver
+        if key in self._channels:
+            self._retire_if_stuck(key)
+        if key not in self._channels:
+            self._add(key, self._dial(str(peer)))
+        channel = self._channels[key]
         self._channels.move_to_end(key)
         self._cancel_idle_timer(channel)
         self._uses[channel] += 1
         return channel
 
     def release(self, channel: grpc.aio.Channel) -> None:
+        if channel in self._pooled and channel not in self._expiring:
+            (_, receiver), _ = self._pooled[channel]
+            if not receiver and channel.get_state() is _State.READY:
+                self._expiring.add(channel)
+                asyncio.get_running_loop().call_later(UNNAMED_S, self.retire, channel)
         self._uses[channel] -= 1
         if not self._uses[channel]:
             del self._uses[channel]
@@ -81,6 +90,7 @@ class Channels:
     def retire(self, channel: grpc.aio.Channel) -> None:
         """Let the next caller resolve the name again, and close `channel` once it is idle."""
         self._cancel_idle_timer(channel)
+        self._expiring.discard(channel)
         if channel in self._pooled:
             del self._channels[self._pooled.pop(channel)[0]]
             if channel not in self._uses:
@@ -91,22 +101,46 @@ class Channels:
         channels = list(dict.fromkeys((*self._pooled, *self._uses)))
         self._channels.clear()
         self._pooled.clear()
+        self._slow.clear()
         for channel in channels:
             self._cancel_idle_timer(channel)
             await channel.close()
-        await asyncio.gather(*self._closing)
+        await asyncio.gather(*self._tasks)
         self._last_closed = None
 
     def _cancel_idle_timer(self, channel: grpc.aio.Channel) -> None:
         if (timer := self._idle_timers.pop(channel, None)) is not None:
             timer.cancel()
 
-    def _has_failed(self, channel: grpc.aio.Channel) -> bool:
-        return (
-            channel not in self._uses
-            and asyncio.get_running_loop().time() - self._pooled[channel][1] >= FAILED_AGE_S
-            and channel.get_state() is grpc.ChannelConnectivity.TRANSIENT_FAILURE
-        )
+    def _add(self, key: _Key, channel: grpc.aio.Channel) -> None:
+        self._evict_idle()
+        self._channels[key] = channel
+        self._pooled[channel] = key, asyncio.get_running_loop().time()
+
+    def _retire_if_stuck(self, key: _Key) -> None:
+        channel = self._channels[key]
+        age_s, state = asyncio.get_running_loop().time() - self._pooled[channel][1], channel.get_state()
+        if state is _State.TRANSIENT_FAILURE and age_s >= FAILED_AGE_S:
+            self.retire(channel)
+        elif state is _State.CONNECTING and age_s >= CONNECT_S:
+            if key not in self._slow:
+                self._slow.add(key)
+                self._uses[channel] += 1
+                self._run(self._await_slow(key, channel))
+            self.retire(channel)
+
+    async def _await_slow(self, key: _Key, channel: grpc.aio.Channel) -> None:
+        """Put `channel` back if it gets ready before its replacement. gRPC limits its lookup and its handshake."""
+        while key in self._slow and channel.get_state() is _State.CONNECTING:  # noqa: ASYNC110
+            await asyncio.sleep(_SLOW_POLL_S)
+        if key in self._slow and channel.get_state() is _State.READY:
+            if key in self._channels and self._channels[key].get_state() is not _State.READY:
+                self.retire(self._channels[key])
+            if key not in self._channels:
+                self._add(key, channel)
+        if key in self._slow:
+            self._slow.remove(key)
+            self.release(channel)
 
     def _evict_idle(self) -> None:
         for channel in [each for each in self._channels.values() if each not in self._uses]:
@@ -116,6 +150,9 @@ class Channels:
 
     def _close_soon(self, channel: grpc.aio.Channel) -> None:
         self._last_closed = channel
-        task = asyncio.ensure_future(channel.close())
-        self._closing.add(task)
-        task.add_done_callback(self._closing.discard)
+        self._run(channel.close())
+
+    def _run(self, work: Awaitable[None]) -> None:
+        task = asyncio.ensure_future(work)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)

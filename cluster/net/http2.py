@@ -22,6 +22,7 @@ from cluster.net.payload_writer import PayloadWriter
 from cluster.net.receive_buffer import ReceiveBuffer
 from cluster.net.shared_timer import SharedTimer
 from cluster.seams import Buffer, FileRange, Payload, StreamBroken
+from cluster.timeouts import DEFAULT_TIMEOUTS, PING_MS, Timeouts
 
 #: The first bytes that a client sends.
 PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
@@ -33,10 +34,7 @@ MAX_MESSAGE_BYTES: Final = 128 * 2**20
 WINDOW_BYTES: Final = 32 * 2**20
 #: Maximum number of concurrent streams per client.
 STREAMS_MAX: Final = 1000
-#: The keepalive interval, and the number of consecutive silent intervals that closes a connection. Intervals are
-#: counted, not timed, so that a process that was paused reads pending data before it declares its peer dead.
-KEEPALIVE_S: Final = 0.5
-SILENT_INTERVALS_MAX: Final = 4
+KEEPALIVE_S: Final = PING_MS / 1000
 
 #: The transport pauses writing above this buffer size.
 _WRITE_BUFFER_HIGH: Final = 1024 * 1024
@@ -328,7 +326,12 @@ class Http2Connection(asyncio.BufferedProtocol):
     `keepalives` has the interval `KEEPALIVE_S`, and may serve all connections of the process.
     """
 
-    def __init__(self, streams: Streams | None = None, keepalives: SharedTimer | None = None) -> None:
+    def __init__(
+        self,
+        streams: Streams | None = None,
+        keepalives: SharedTimer | None = None,
+        timeouts: Timeouts = DEFAULT_TIMEOUTS,
+    ) -> None:
         self._server = streams
         self._streams: dict[int, Http2Stream] = {}
         self._transport: asyncio.Transport | None = None
@@ -352,7 +355,11 @@ class Http2Connection(asyncio.BufferedProtocol):
         #: Whether any data was received, and sent, in this keepalive interval.
         self._has_received = True
         self._has_sent = False
+        #: Silence is counted, not timed, so that a process that was paused reads pending data before it gives up.
         self._silent_intervals = 0
+        self._timeouts = timeouts
+        #: The peer's settings end the handshake, which may take longer than any later silence.
+        self._silence_ms_max = timeouts.progress_ms
         self._is_going_away = False
         self._end_reason = "the other side is going away"
         #: How many more bytes the peer may send; None for no limit.
@@ -555,8 +562,8 @@ class Http2Connection(asyncio.BufferedProtocol):
     def _keep_alive(self) -> None:
         self._silent_intervals = 0 if self._has_received else self._silent_intervals + 1
         self._has_received = False
-        if self._silent_intervals >= SILENT_INTERVALS_MAX:
-            self.abort(f"no data received for {SILENT_INTERVALS_MAX * KEEPALIVE_S:g} s")
+        if self._silent_intervals * PING_MS >= self._silence_ms_max:
+            self.abort(f"no data received for {self._silence_ms_max / 1000:g} s")
             return
         # On a slow link, the peer's own PING queues behind its data. So a side that only receives sends PINGs too.
         if self._silent_intervals or not self._has_sent:
@@ -699,6 +706,7 @@ class Http2Connection(asyncio.BufferedProtocol):
                 self._frame_size = value
             elif name == _HEADER_TABLE_SIZE:
                 self._codec.set_peer_table_size(value)
+        self._silence_ms_max = self._timeouts.silence_ms
         self._send_frame(_SETTINGS, _ACK, 0, b"")
         self._wake_senders()
 

@@ -34,14 +34,14 @@ from cluster.net.receivers import CLUSTER_KEY, RECEIVER_KEY, mismatch
 from cluster.net.shared_timer import SharedTimer
 from cluster.net.unavailable import unavailable
 from cluster.seams import ANY_RECEIVER, CallHandler, Stream, StreamBroken, StreamHandler, Unavailable
+from cluster.timeouts import DEFAULT_TIMEOUTS, Timeouts
 
 log = logging.getLogger(__name__)
 
 ResultT = TypeVar("ResultT")
 
-#: Limits on unauthenticated incoming connections: their number, their lifetime, and the bytes that each may send.
+#: Limits on unauthenticated incoming connections: their number, and the bytes that each may send.
 UNAUTHENTICATED_MAX: Final = 256
-UNAUTHENTICATED_TIMEOUT_S: Final = 15.0
 UNAUTHENTICATED_BYTES_MAX: Final = 64 * 1024
 
 _BACKLOG: Final = 1024
@@ -75,7 +75,7 @@ class _CloseWithWarning(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = transport
-        self._timer = asyncio.get_running_loop().call_later(UNAUTHENTICATED_TIMEOUT_S, transport.close)
+        self._timer = asyncio.get_running_loop().call_later(DEFAULT_TIMEOUTS.progress_ms / 1000, transport.close)
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._timer.cancel()
@@ -100,16 +100,19 @@ class LoopNet:
         calls: GrpcNet | None = None,
         security: NodeSecurity | None = None,
         kafka_clients: KafkaClientProtocol = _CloseWithWarning,
+        timeouts: Timeouts = DEFAULT_TIMEOUTS,
     ) -> None:
+        self._timeouts = timeouts
+        self.handshake_s = timeouts.progress_ms / 1000
         self._name = name
         self._methods = frozenset(methods)
-        self._grpc = calls or GrpcNet(name)
+        self._grpc = calls or GrpcNet(name, timeouts)
         self._security = security or NoSecurity()
         self._kafka_clients = kafka_clients
         self._calls: dict[str, CallHandler] = {}
         self._handlers: dict[str, StreamHandler] = {}
         self._port: Port | None = None
-        self._dialer = Dialer(self._connection)
+        self._dialer = Dialer(self._connection, timeouts)
         self._warnings = RateLimitedLog(log, SystemClock())
         #: All incoming and outgoing connections.
         self._connections: set[Http2Connection] = set()
@@ -139,7 +142,10 @@ class LoopNet:
         credentials = self._security.credentials(peer)
         if credentials is None and method not in self._methods:
             return await self._grpc.open(peer, method, timeout_ms, receiver=receiver)
-        work = self._open(_Target(peer, receiver, credentials or Credentials()), method)
+        target = _Target(peer, receiver, credentials or Credentials())
+        work = self._dialer.exclusive(
+            peer, receiver, method, target.credentials.tls, partial(self._open, target, method)
+        )
         return await _with_timeout(timeout_ms, f"{method} at {peer}", work)
 
     async def _call(self, target: _Target, method: str, request: bytes) -> bytes:
@@ -157,17 +163,12 @@ class LoopNet:
             stream.abort()
             raise
 
-    async def _open(self, target: _Target, method: str) -> Stream:
-        log_in = partial(self._log_in, target)
-        connection = await self._dialer.exclusive(target.peer, method, target.credentials.tls, log_in)
-        try:
-            stream = connection.open(self._request_headers(target, method))
-            stream.on_end = lambda: connection.close("the stream ended")
-            # An empty message says that the stream is accepted.
-            await stream.recv()
-        except BaseException:
-            connection.abort("the stream was not opened")
-            raise
+    async def _open(self, target: _Target, method: str, connection: Http2Connection) -> Http2Stream:
+        await self._log_in(target, connection)
+        stream = connection.open(self._request_headers(target, method))
+        stream.on_end = lambda: connection.close("the stream ended")
+        # An empty message says that the stream is accepted.
+        await stream.recv()
         return stream
 
     async def _log_in(self, target: _Target, connection: Http2Connection) -> None:
@@ -218,7 +219,7 @@ class LoopNet:
         await self._grpc.stop()
 
     def _connection(self, streams: "_Incoming | None" = None) -> Http2Connection:
-        connection = Http2Connection(streams, self._keepalives)
+        connection = Http2Connection(streams, self._keepalives, self._timeouts)
         self._connections.add(connection)
         connection.on_lost = lambda: self._on_lost(connection)
         return connection
@@ -265,7 +266,7 @@ class LoopNet:
         connection.receive_budget = UNAUTHENTICATED_BYTES_MAX
         loop = asyncio.get_running_loop()
         self._unauthenticated[connection] = loop.call_later(
-            UNAUTHENTICATED_TIMEOUT_S, connection.abort, "it did not authenticate in time"
+            self.handshake_s, connection.abort, "it did not authenticate in time"
         )
         return connection
 

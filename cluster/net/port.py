@@ -18,9 +18,7 @@ from cluster.net.loopback import stop_pacing_on_loopback
 from cluster.security.hosts import client_host
 from cluster.security.principals import ANONYMOUS
 
-#: A node sends data immediately after connecting, so a connection that is silent for longer is from a client.
-FIRST_BYTES_S: Final = 2.0
-#: The shorter timeout that applies while the client connection limit is reached.
+#: How long a node may take for its first bytes while the client connection limit is reached.
 _FIRST_BYTES_WHEN_FULL_S: Final = 0.1
 _PARTIAL_POLL_S: Final = 0.01
 #: How many clients may wait until a limit admits them, and for how long. Each holds a file descriptor.
@@ -60,6 +58,9 @@ class HandshakeObserver(Protocol):
 
 class NodeServer(Protocol):
     """Serves the connections of other nodes."""
+
+    #: A connection that sends nothing for this long is from a client.
+    handshake_s: float
 
     async def accept(self, connection: socket.socket, address: Endpoint, is_tls: bool) -> None:
         """Take ownership of the socket. Never raises OSError."""
@@ -160,7 +161,7 @@ class Port:
             return
         is_connected = False
         try:
-            if not (may_be_node and await self._hand_over_if_node(client, address, FIRST_BYTES_S)):
+            if not (may_be_node and await self._hand_over_if_node(client, address)):
                 is_connected = await self._connect_client(
                     client, connect, lambda reason: observer.warn(f"{name}: {reason}")
                 )
@@ -181,12 +182,14 @@ class Port:
         finally:
             self._waiting_count -= 1
 
-    async def _hand_over_if_node(self, client: socket.socket, address: Endpoint, timeout_s: float) -> bool:
+    async def _hand_over_if_node(
+        self, client: socket.socket, address: Endpoint, timeout_s: float | None = None
+    ) -> bool:
         """If the first bytes are those of a node, hand the socket over and return True."""
         if self._nodes is None:
             return False
         try:
-            async with asyncio.timeout(timeout_s):
+            async with asyncio.timeout(timeout_s or self._nodes.handshake_s):
                 while (first := await peek(client)) and is_node(first) is None:  # noqa: ASYNC110
                     # A socket with unread bytes is always readable, so there is no event to wait for.
                     await asyncio.sleep(_PARTIAL_POLL_S)

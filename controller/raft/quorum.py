@@ -29,6 +29,7 @@ from cluster.seams import (
     VoterState,
     wait_ignoring_failure,
 )
+from cluster.timeouts import ATTEMPT_MS
 from controller.raft.barrier import (
     JOIN_ADVICE,
     SALVAGE_ADVICE,
@@ -148,6 +149,9 @@ class PySyncObjQuorum:
 
     def announced_address(self, node_id: int) -> Endpoint | None:
         return self._transport.announced_address(node_id)
+
+    def has_hung_up(self, node_id: int) -> bool:
+        return self._transport.has_hung_up(node_id)
 
     def announced_rules(self, node_id: int) -> int | None:
         return self._transport.announced_rules(node_id)
@@ -284,7 +288,7 @@ class PySyncObjQuorum:
                     address,
                     REPORT_OTHER_HISTORY,
                     b"",
-                    self._settings.dial_timeout_ms,
+                    ATTEMPT_MS,
                     receiver=controller_name(leader_id),
                 )
 

@@ -2,6 +2,7 @@
 
 from cluster.metadata.releases import CURRENT
 from cluster.structures.value_class import value_class
+from cluster.timeouts import ELECTION_MS
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
@@ -25,8 +26,8 @@ class RaftSettings:
     append_entries_period_ms: int = 100
     #: The interval of heartbeats while all peers have the whole log, if that is longer. They are much of the idle work.
     idle_period_ms: int = 250
-    election_timeout_min_ms: int = 1000
-    election_timeout_max_ms: int = 2000
+    election_timeout_min_ms: int = ELECTION_MS // 2
+    election_timeout_max_ms: int = ELECTION_MS
     #: Range of the random delay before the first election after startup.
     boot_election_min_ms: int = 50
     boot_election_max_ms: int = 200
@@ -57,7 +58,6 @@ class RaftSettings:
     #: How often a running voter verifies its journal and snapshot, and rewrites them from memory if they are damaged.
     scrub_interval_ms: int = 30_000
 
-    dial_timeout_ms: int = 1000
     redial_min_ms: int = 50
     redial_max_ms: int = 1000
     #: Maximum reconnect backoff for a peer whose incoming stream is open.

@@ -24,6 +24,7 @@ from cluster.net.failures import cancel_and_wait
 from cluster.rpc.raft_pb2 import Frame, Greeting, Message
 from cluster.seams import Clock, Net, NetError, Rng, Spawner, Stream, Task, Unavailable
 from cluster.tasks.backoff import RetryDelays, with_jitter
+from cluster.timeouts import ATTEMPT_MS
 from controller.raft.settings import RaftSettings
 from controller.raft.voter import Connected, Disconnected, Event, IncomingStreamClosed, Received
 from controller.raft.voter_set import VoterSet, initial_set
@@ -80,6 +81,8 @@ class _Inbox:
         #: The rules that the peer announced on its last stream. None before its first.
         self.rules: int | None = None
         self.refuses_unclean_elections = False
+        #: Whether the last stream ended so soon after a frame that neither side can have closed it for silence.
+        self.has_hung_up = False
         #: Schedules the warnings about refused streams.
         self.refusals = WarningSchedule()
 
@@ -182,6 +185,10 @@ class StreamTransport:
         if inbox is None or inbox.stream is None or inbox.greeting is None:
             return None
         return Endpoint(inbox.greeting.host, inbox.greeting.port)
+
+    def has_hung_up(self, peer: int) -> bool:
+        """See `Quorum.has_hung_up`."""
+        return peer in self._inboxes and self._inboxes[peer].has_hung_up
 
     def announced_rules(self, peer: int) -> int | None:
         """See `Quorum.announced_rules`."""
@@ -329,13 +336,14 @@ class StreamTransport:
         present, claimed = self.announced_address(peer), Endpoint(first.greeting.host, first.greeting.port)
         if present in (None, claimed):
             return None
-        # If the peer has moved, its old stream breaks within seconds, and a later attempt succeeds.
+        # If the peer has moved, its old stream breaks within the lease, and a later attempt succeeds.
         return f"a process at {claimed} claims its id, but it runs at {present}: give each node its own node.id"
 
     async def _read(self, peer: int, inbox: _Inbox, stream: Stream, frame: Frame) -> None:
         """Replace the stream of `inbox`, and report `frame` and all later ones until the stream ends."""
         settings = self._settings
         previous, inbox.stream, inbox.greeting = inbox.stream, stream, None
+        inbox.has_hung_up, heard_ms = False, self._clock.now_ms()
         if previous is not None:
             previous.abort()
         try:
@@ -348,6 +356,7 @@ class StreamTransport:
                 # The peer is up, so reconnect to it without waiting.
                 self._links[peer].dial_now.set()
             while inbox.stream is stream and self._accepts(peer, inbox, frame):
+                heard_ms = self._clock.now_ms()
                 inbox.frames += 1
                 inbox.size_bytes += frame.ByteSize()
                 self._report(Received(peer, list(frame.messages)))
@@ -358,6 +367,7 @@ class StreamTransport:
         finally:
             if inbox.stream is stream:
                 inbox.stream = None
+                inbox.has_hung_up = self._clock.now_ms() - heard_ms < settings.election_timeout_min_ms
                 self._report(IncomingStreamClosed(peer))
                 self._update_links()
 
@@ -385,7 +395,7 @@ class StreamTransport:
                 if not candidates:
                     raise Unavailable("its address is unknown")
                 address, attempts = candidates[attempts % len(candidates)], attempts + 1
-                stream = await self._net.open(address, METHOD, settings.dial_timeout_ms, receiver=controller_name(peer))
+                stream = await self._net.open(address, METHOD, ATTEMPT_MS, receiver=controller_name(peer))
             except NetError as error:
                 link.last_error = str(error)
             else:

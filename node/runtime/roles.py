@@ -37,7 +37,6 @@ from cluster.host.spawner import TaskSpawner
 from cluster.host.stores import open_bucket
 from cluster.metadata.messages import SESSION, WATCH
 from cluster.net import web
-from cluster.net.grpc_net import GrpcNet
 from cluster.net.identity import CertificateExpiry
 from cluster.net.loop_net import LoopNet
 from cluster.net.port import Port
@@ -278,8 +277,8 @@ def _build_net(role: str, config: NodeConfig, spawner: TaskSpawner) -> tuple[Loo
     for task_name, task in auth.tasks():
         spawner.spawn(task, task_name)
     if role == "controller":
-        return LoopNet(name, _STREAMS, GrpcNet(name), auth, KafkaClientRefusal), auth
-    return LoopNet(name, _STREAMS, GrpcNet(name), auth), auth
+        return LoopNet(name, _STREAMS, security=auth, kafka_clients=KafkaClientRefusal, timeouts=config.timeouts), auth
+    return LoopNet(name, _STREAMS, security=auth, timeouts=config.timeouts), auth
 
 
 def _run(role: str, config: NodeConfig, build: Callable[[StallWatch], Server]) -> int:

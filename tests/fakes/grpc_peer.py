@@ -70,7 +70,7 @@ class GrpcPeer(GrpcNet):
         if own is None:
             return super()._dial(address)
         credentials = grpc.ssl_channel_credentials(own.ca_certificates, own.private_key, own.chain)
-        return grpc.aio.secure_channel(address, credentials, options=CHANNEL_OPTIONS)
+        return grpc.aio.secure_channel(address, credentials, options=self._options)
 
 
 class _Handlers(grpc.GenericRpcHandler):

@@ -2,7 +2,7 @@
 
 It behaves like gRPC. A call is one request and one response, and its handler is cancelled when the caller gives up. A
 stream opens when the peer accepts it, has a flow control window, and breaks in both directions at once. Keepalive
-detects a silent peer within about two seconds.
+detects a silent peer after about a lease.
 """
 
 import asyncio
@@ -12,9 +12,10 @@ from typing import Any, ClassVar, Final
 
 from cluster.ids import Endpoint
 from cluster.net.receivers import mismatch
-from cluster.seams import CallHandler, NetError, Stream, StreamBroken, StreamHandler, Unavailable
+from cluster.seams import CallHandler, NetError, Refused, Stream, StreamBroken, StreamHandler, Unavailable
+from cluster.timeouts import DEFAULT_TIMEOUTS, Timeouts
 from tests.sim.loop import Process, SimLoop
-from tests.sim.wire import End, Listener, Network
+from tests.sim.wire import REFUSED, End, Listener, Network
 
 #: The sender blocks when this many bytes are unread in its direction.
 WINDOW_BYTES: Final = 4 * 2**20
@@ -107,7 +108,9 @@ class SimNet:
         network: Network,
         process: Process,
         on_error: Callable[[str, BaseException], None] = lambda _method, _error: None,
+        timeouts: Timeouts = DEFAULT_TIMEOUTS,
     ) -> None:
+        self._timeouts = timeouts
         self.name = name
         self._loop = loop
         self._network = network
@@ -125,7 +128,8 @@ class SimNet:
 
         def fail(reason: str) -> None:
             if not response.done():
-                response.set_exception(Unavailable(f"{method} at {peer}: {reason}"))
+                kind = Refused if reason.startswith(REFUSED) else Unavailable
+                response.set_exception(kind(f"{method} at {peer}: {reason}"))
 
         def arrive(message: bytes, _size: int) -> None:
             if not response.done():
@@ -241,6 +245,7 @@ class SimNet:
         for ended in [known for known in self._open if known._reason is not None]:
             del self._open[ended]
         self._open[stream] = None
+        stream._end.silence_s = self._timeouts.silence_ms / 1000
 
 
 def _check_size(message: bytes) -> None:

@@ -15,9 +15,10 @@ from typing import Any, Final
 from cluster.ids import Endpoint
 from tests.sim.loop import Process, SimLoop
 
-#: The keepalive interval. Two consecutive failures break the connection.
+#: The keepalive interval.
 KEEPALIVE_S: Final = 1.0
 _KEEPALIVE_SPREAD_S: Final = 0.3
+REFUSED: Final = "nobody listens on"
 #: The delay from healing a cut to retransmitting the blocked payloads.
 _RETRANSMIT_S: Final = (0.01, 0.6)
 _EPHEMERAL_PORT_FIRST: Final = 32768
@@ -57,7 +58,9 @@ class End:
         self.broken = False
         #: Bytes that the other side has not consumed yet.
         self.outstanding = 0
+        #: The number of consecutive failed keepalives, and the silence that breaks the connection.
         self.strikes = 0
+        self.silence_s = 2 * KEEPALIVE_S
         self.on_data: Callable[[Any, int], None] = lambda _payload, _size: None
         self.on_broken: Callable[[str], None] = lambda _reason: None
         self.on_consumed: Callable[[], None] = lambda: None
@@ -78,7 +81,7 @@ class End:
         if size > limit and self.machine != self.peer.machine:
             # All later payloads wait behind this one, until the keepalive ends the connection.
             self._deaf = True
-            network.at(network.now_s() + 2 * KEEPALIVE_S, partial(self._reset, "keepalive: no answer"))
+            network.at(network.now_s() + self.silence_s, partial(self._reset, "keepalive: no answer"))
         if network.chance(network.weather.reset):
             self._travel(lambda: self._reset("reset by the network"), in_order=False)
         self._travel(lambda: self._deliver(payload, size))
@@ -289,7 +292,7 @@ class Network:
         listener = self.listeners.get(target)
         if listener is None or not listener.process.alive:
             if not self.is_cut(target.host, near.machine):
-                self.at(self.now_s() + self.delay(), lambda: near.fail(f"nobody listens on {target}"))
+                self.at(self.now_s() + self.delay(), lambda: near.fail(f"{REFUSED} {target}"))
             return
         far.process, far.machine = listener.process, listener.process.machine
         self._register(far)
@@ -321,7 +324,7 @@ class Network:
             if not end.keepalive or end.broken or process is None or not process.alive or process.paused:
                 continue
             end.strikes = 0 if end.is_answered() else end.strikes + 1
-            if end.strikes >= 2:
+            if end.strikes * KEEPALIVE_S >= end.silence_s:
                 self.at(self.now_s() + self._random.uniform(0, _KEEPALIVE_SPREAD_S), _KeepaliveTimeout(end))
         self._is_ticking = bool(self._ends)
         if self._is_ticking:

@@ -151,6 +151,7 @@ class World:
             self.network,
             process,
             lambda method, error: self._end(machine, role, process, f"{method} raised {error!r}", error),
+            machine.config.timeouts,
         )
         rng = SimRng(self.random.randrange(1 << 30))
         spawner = SimSpawner(

@@ -15,7 +15,6 @@ from typing import Any, Final
 
 from broker.api.discovery.isolated_answers import ISOLATED_ANSWERS, REFUSALS, RETRY_CODES, STANDING_CODES, Answer
 from broker.api.guards.common import map_response, map_response_in_steps
-from broker.peer_state.table import OVERDUE_MS
 from broker.replication.isolation import Isolation
 from broker.replication.lookup import ReplicaLookup
 from broker.requests.registry import Handle
@@ -95,7 +94,7 @@ class Redirects:
         if partitions and not had_partitions:
             log.warning(
                 "this broker reaches neither the controllers nor the followers of %d partitions, and may have been "
-                "replaced as their leader: it refuses writes to them",
+                "replaced as their leader: it refuses the writes that a successor could lack",
                 len(partitions),
             )
         elif had_partitions and not partitions:
@@ -154,7 +153,10 @@ class Redirects:
     def _review(self, retry_code: ErrorCode | None, context: RequestContext, response: Struct) -> Steps[None]:
         """Replace final errors by `retry_code`, and send the client away if the response refuses anything."""
         # The controllers may have come back while the request waited, and then the error is theirs.
-        if retry_code is ErrorCode.NOT_CONTROLLER and self._heartbeat_overdue_ms() < OVERDUE_MS:
+        if (
+            retry_code is ErrorCode.NOT_CONTROLLER
+            and self._heartbeat_overdue_ms() < self._isolation.peers.timeouts.overdue_ms
+        ):
             return
         budget = Budget()
         for part in _parts(response):

@@ -88,7 +88,7 @@ class Appender:
             traffic.records_in += last_offset - base_offset + 1
         if pending is not None:
             try:
-                pending.wait_for(partition, last_offset + 1, response)
+                pending.wait_for(partition, last_offset + 1, response, self._clock)
             except KafkaError as error:
                 self.reject(topic, records, response, error)
                 return

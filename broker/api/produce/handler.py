@@ -8,7 +8,7 @@ librdkafka disables compression unless they are in the advertised range (KIP-896
   topic ids (KIP-516).
 - acks=0 has no response. An error closes the connection, as that is the only thing the client can notice.
 - acks=all gets its response when every partition is committed, has failed or has timed out. acks=1 gets it at once,
-  or, on topics with flush.messages=1, when the leader has synced the records.
+  except in the cases that `pending_produce` lists.
 
 Batches are appended during the call, so the requests of one connection are appended in order. The exception is the
 first batch of a transaction in a partition, which waits for the coordinator (`verification_queue`).

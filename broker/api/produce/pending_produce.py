@@ -6,7 +6,8 @@ from functools import partial
 from broker.replication.leadership import ACKS_ALL
 from broker.replication.partition import Partition
 from broker.requests.responses import DeferredResponse, RequestContext
-from cluster.errors import ErrorCode, KafkaError
+from cluster.errors import ErrorCode
+from cluster.seams import Clock
 from cluster.wire.messages.produce import PartitionProduceResponse, ProduceRequest, ProduceResponse
 
 #: Adds to a response the current leaders of partitions that this broker does not lead.
@@ -17,7 +18,8 @@ class PendingProduce(DeferredResponse[ProduceResponse]):
     """A request that is still waiting on some of its partitions.
 
     With acks=all it waits for the records to be committed. With acks=1 on topics with flush.messages=1 it waits for the
-    leader's sync. Transactional batches may also wait for verification before they are appended.
+    leader's sync, and while the broker's lease is in doubt for the followers. Transactional batches may also wait for
+    verification before they are appended.
     """
 
     __slots__ = ("_add_hints", "_context", "_deadline_ms", "acks", "outstanding", "response", "transactional_id")
@@ -36,21 +38,21 @@ class PendingProduce(DeferredResponse[ProduceResponse]):
         #: The response without the outstanding results. None until every partition of the request was handled.
         self.response: ProduceResponse | None = None
 
-    def wait_for(self, partition: Partition, end_offset: int, response: PartitionProduceResponse) -> None:
+    def wait_for(self, partition: Partition, end_offset: int, response: PartitionProduceResponse, clock: Clock) -> None:
         """Wait for the records up to `end_offset`. Raises KafkaError if the wait has already failed."""
-        if self.acks != ACKS_ALL and not partition.config.group_commit:
-            return
-        leadership = partition.leading()
-        wait = leadership.wait_for if self.acks == ACKS_ALL else leadership.wait_for_disk
-        self.outstanding += 1
-        try:
+        if self.acks == ACKS_ALL:
+            waits = [partition.leading().wait_for]
+        else:
+            waits = [partition.leading().wait_for_disk] if partition.config.group_commit else []
+            # After a pause, the requests that have queued are served before any timer.
+            if partition.lease.is_in_doubt(clock.now_ms()):
+                waits.append(partition.leading().wait_for_successors)
+        for wait in waits:
+            self.outstanding += 1
             wait(end_offset, self._deadline_ms, partial(self._on_wait_done, response))
-        except KafkaError:
-            self.outstanding -= 1
-            raise
 
     def _on_wait_done(self, partition: PartitionProduceResponse, code: ErrorCode) -> None:
-        partition.error_code = code
+        partition.error_code = partition.error_code or code
         self.on_part_done()
 
     def on_part_done(self) -> None:

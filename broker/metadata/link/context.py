@@ -11,6 +11,7 @@ from cluster.metadata.releases import CURRENT
 from cluster.seams import Clock, Net, Rng
 from cluster.structures.value_class import value_class
 from cluster.tasks.backoff import exponential_ms, with_jitter
+from cluster.timeouts import DEFAULT_TIMEOUTS, Timeouts
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
@@ -53,11 +54,7 @@ class LinkSettings:
     """Timeouts and intervals of the link."""
 
     heartbeat_interval_ms: int = 500
-    #: The session is closed if a heartbeat gets no response within this time.
-    heartbeat_timeout_ms: int = 1000
-    open_timeout_ms: int = 500
-    #: The timeout of a status request. It is longer than an intercontinental round trip.
-    status_timeout_ms: int = 500
+    timeouts: Timeouts = DEFAULT_TIMEOUTS
     #: The timeout of one attempt to submit a command.
     attempt_timeout_ms: int = 1500
     #: The backoff between retries. It doubles up to the maximum, with jitter.

@@ -8,8 +8,10 @@ from broker.metadata.link.context import LinkContext, LinkSettings
 from cluster.diagnostics.outage import WarningSchedule
 from cluster.ids import Endpoint, controller_name
 from cluster.metadata.controller_status import request_status
+from cluster.net.failures import cancel_and_wait
 from cluster.seams import Clock, Net, Stream, Unavailable
 from cluster.tasks.wakeup import Wakeup
+from cluster.timeouts import ATTEMPT_MS, PING_MS
 
 log = logging.getLogger(__name__)
 
@@ -24,7 +26,7 @@ async def discover_cluster_id(net: Net, clock: Clock, controllers: ControllerAdd
         errors: dict[Endpoint, str] = {}
         for address in filter(controllers.is_configured, controllers.candidates()):
             try:
-                status = await request_status(net, address, settings.status_timeout_ms)
+                status = await request_status(net, address, ATTEMPT_MS)
             except (Unavailable, ValueError) as error:
                 errors[address] = str(error)
                 continue
@@ -46,7 +48,7 @@ async def wait_until_joined(net: Net, clock: Clock, controller: Endpoint, settin
     deadline_ms = clock.now_ms() + settings.join_timeout_ms
     while True:
         try:
-            if not (await request_status(net, controller, settings.status_timeout_ms)).joining:
+            if not (await request_status(net, controller, ATTEMPT_MS)).joining:
                 return
             reason = "it has no vote yet"
         except (Unavailable, ValueError) as error:
@@ -87,6 +89,17 @@ class ControllerDiscovery:
         self._lost.set()
         self._context.notify_change()
 
+    def on_slow(self, controller_id: int) -> None:
+        """Look for a successor of `controller_id`, and leave that controller only once there is one."""
+        self.forget(controller_id)
+        if self.controller_id is not None:
+            self.close_streams(except_to=self.controller_id)
+
+    def on_active(self, controller_id: int) -> None:
+        """End the search, if there is one: `controller_id` has responded as the active controller."""
+        if self.controller_id is None:
+            self._set_controller(controller_id)
+
     def describe_outage(self, duration_ms: int) -> str:
         """Describe, for an operator, why no controller has been active for `duration_ms`."""
         return self._context.controllers.describe_outage(self._errors, duration_ms)
@@ -101,7 +114,7 @@ class ControllerDiscovery:
     async def open_stream(self, controller_id: int, method: str) -> Stream:
         """Open a stream that is closed when another controller becomes active. Raises Unavailable."""
         address, name = self.address_of(controller_id), controller_name(controller_id)
-        stream = await self._context.net.open(address, method, self._settings.open_timeout_ms, receiver=name)
+        stream = await self._context.net.open(address, method, ATTEMPT_MS, receiver=name)
         self._streams[method] = (controller_id, stream)
         return stream
 
@@ -119,53 +132,53 @@ class ControllerDiscovery:
 
     async def run(self) -> None:
         """Search for the active controller whenever it is unknown."""
-        attempts = 0
-        outage = WarningSchedule(self._settings.warn_after_ms)
         while True:
-            if self.controller_id is not None:
-                attempts = 0
-                outage.due(False, self._clock.now_ms())
+            if self.controller_id is None:
+                await self._search()
+            else:
                 await self._lost.wait()
-                continue
-            active_id = await self._find_active()
-            if active_id is not None:
-                self._set_controller(active_id)
-                continue
-            duration_ms = outage.due(True, self._clock.now_ms())
-            if duration_ms is not None:
-                log.warning("broker %d: %s", self._context.identity.broker_id, self.describe_outage(duration_ms))
-            await self._clock.sleep_ms(self._context.backoff_ms(min(attempts // _QUICK_SEARCHES, 2)))
-            attempts += 1
 
-    async def _find_active(self) -> int | None:
-        """Request the status of all controllers at once, and return the first that reports being active."""
-        addresses = self._context.controllers.candidates(failed=self._errors)
-        self._errors = {address: error for address, error in self._errors.items() if address in addresses}
-        requests = [asyncio.ensure_future(self._id_if_active(address)) for address in addresses]
+    async def _search(self) -> None:
+        """Ask all controllers again and again. A slow one delays no other, and its late response still counts."""
+        attempts, outage = 0, WarningSchedule(self._settings.warn_after_ms)
+        requests: dict[asyncio.Task[None], tuple[Endpoint, int]] = {}
         try:
-            for request in asyncio.as_completed(requests):
-                active_id = await request
-                if active_id is not None:
-                    return active_id
-            return None
+            while self.controller_id is None:
+                now_ms = self._clock.now_ms()
+                for request in [each for each in requests if each.done()]:
+                    del requests[request]
+                    request.result()
+                addresses = self._context.controllers.candidates(failed=self._errors)
+                self._errors = {address: error for address, error in self._errors.items() if address in addresses}
+                asked_ms = dict(requests.values())
+                for address in addresses:
+                    if address in asked_ms:
+                        if now_ms - asked_ms[address] < PING_MS:
+                            continue
+                        self._errors.setdefault(address, "no response yet")
+                    requests[asyncio.ensure_future(self._ask(address))] = address, now_ms
+                if (duration_ms := outage.due(True, now_ms)) is not None:
+                    log.warning("broker %d: %s", self._context.identity.broker_id, self.describe_outage(duration_ms))
+                backoff_ms = self._context.backoff_ms(min(attempts // _QUICK_SEARCHES, 2))
+                await self._context.wait_until(lambda: self.controller_id is not None, backoff_ms)
+                attempts += 1
         finally:
-            for pending in requests:
-                pending.cancel()
-            await asyncio.wait(requests)
+            await cancel_and_wait(*requests)
 
-    async def _id_if_active(self, address: Endpoint) -> int | None:
+    async def _ask(self, address: Endpoint) -> None:
         controllers = self._context.controllers
         try:
-            status = await request_status(self._context.net, address, self._settings.status_timeout_ms)
+            status = await request_status(self._context.net, address, self._settings.timeouts.silence_ms)
         except (Unavailable, ValueError) as error:
             self._errors[address] = str(error)
-            return None
+            return
         if not controllers.is_configured(address) and status.cluster_id not in ("", self._context.identity.cluster_id):
             self._errors[address] = "it belongs to another cluster"
-            return None
+            return
         self._errors.pop(address, None)
         controllers.on_status(address, status)
-        return status.node_id if status.active else None
+        if status.active:
+            self.on_active(status.node_id)
 
     def _set_controller(self, controller_id: int) -> None:
         log.info("broker %d: the active controller is %d", self._context.identity.broker_id, controller_id)

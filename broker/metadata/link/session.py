@@ -10,6 +10,7 @@ from broker.metadata.link.context import LinkContext
 from broker.metadata.link.discovery import ControllerDiscovery
 from broker.metadata.link.submitter import CommandSubmitter
 from broker.metadata.link.watch import MetadataWatch
+from broker.peer_state.lease import Lease
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.log_ends import LogReport
 from cluster.metadata.messages import (
@@ -23,6 +24,7 @@ from cluster.metadata.messages import (
 from cluster.metadata.serde import codec
 from cluster.net.failures import cancel_and_wait
 from cluster.seams import ExpectedFatalError, Stream, StreamBroken, Unavailable
+from cluster.timeouts import ATTEMPT_MS
 
 log = logging.getLogger(__name__)
 
@@ -58,7 +60,9 @@ class BrokerSession:
         is_short_of_space: Callable[[], bool],
         unreachable_brokers: Callable[[], tuple[int, ...]],
         stalled_followers: Callable[[], tuple[int, ...]],
+        lease: Lease,
     ) -> None:
+        self._lease = lease
         self._logs = logs
         self._is_short_of_space = is_short_of_space
         self._unreachable_brokers = unreachable_brokers
@@ -112,7 +116,7 @@ class BrokerSession:
             try:
                 stream = await self._discovery.open_stream(controller_id, SESSION)
                 attempts = 0
-                await self._exchange_heartbeats(stream)
+                await self._exchange_heartbeats(controller_id, stream)
             except (Unavailable, StreamBroken, ValueError) as error:
                 log.info("session with controller %d ended: %s", controller_id, error)
                 self._discovery.forget(controller_id)
@@ -121,22 +125,25 @@ class BrokerSession:
             await self._clock.sleep_ms(self._context.backoff_ms(attempts))
             attempts += 1
 
-    async def _exchange_heartbeats(self, stream: Stream) -> None:
+    async def _exchange_heartbeats(self, controller_id: int, stream: Stream) -> None:
         """Exchange heartbeats until the stream breaks or the broker must register again."""
         self._logs.on_new_session()
         incoming = self._start_receiving(stream)
         try:
             while True:
-                heartbeat = self._heartbeat()
-                timer = self._clock.call_later_ms(self._settings.heartbeat_timeout_ms, stream.abort)
-                try:
-                    await stream.send(codec(Heartbeat).encode(replace(heartbeat, logs=self._logs.take_reports())))
-                    response = codec(HeartbeatAnswer).decode(await incoming)
-                finally:
-                    timer.cancel()
+                heartbeat, sent_ms = self._heartbeat(), self._clock.now_ms()
+                await stream.send(codec(Heartbeat).encode(replace(heartbeat, logs=self._logs.take_reports())))
+                while not await self._context.wait_until(incoming.done, ATTEMPT_MS):
+                    # The session stays open, because a slow controller would take its end for this broker's death.
+                    self._discovery.on_slow(controller_id)
+                response = codec(HeartbeatAnswer).decode(incoming.result())
                 incoming = self._start_receiving(stream)
-                if not self._has_missed_fencing(response):
+                self._discovery.on_active(controller_id)
+                if self._has_missed_fencing(response):
+                    self._lease.revoke(self._clock.now_ms())
+                else:
                     self._last_response_ms = self._clock.now_ms()
+                    self._lease.renew(sent_ms, self._last_response_ms)
                 self._context.controllers.on_active_controller(response.controllers)
                 if not response.registered:
                     log.warning("broker %d is not registered with epoch %d", heartbeat.broker_id, self.broker_epoch)

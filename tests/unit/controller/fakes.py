@@ -9,6 +9,7 @@ from cluster.metadata.releases import CURRENT
 from cluster.seams import (
     CallHandler,
     NotLeader,
+    Refused,
     StateMachine,
     Stream,
     StreamBroken,
@@ -175,7 +176,7 @@ class FakeNet:
     def _server(self, peer: Endpoint) -> "FakeNet":
         server = self._hub.nets.get(peer)
         if server is None or self.dead:
-            raise Unavailable(f"nobody listens at {peer}")
+            raise Refused(f"nobody listens at {peer}")
         return server
 
     async def _serve(self, method: str, peer: str, stream: Pipe) -> None:
@@ -254,6 +255,9 @@ class FakeQuorum:
         return None
 
     def refuses_unclean_elections(self, node_id):
+        return False
+
+    def has_hung_up(self, node_id):
         return False
 
     def announced_rules(self, node_id):

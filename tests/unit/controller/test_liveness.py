@@ -2,6 +2,8 @@
 
 from collections.abc import Callable
 
+import pytest
+
 from cluster.ids import Uuid
 from cluster.metadata.commands import BeginControlledShutdown
 from cluster.metadata.messages import Heartbeat
@@ -9,6 +11,7 @@ from controller.liveness import (
     Effect,
     Liveness,
     LivenessSettings,
+    NoResponse,
     Probe,
     ProposeFence,
     ProposeShutdown,
@@ -17,6 +20,7 @@ from controller.liveness import (
 from tests.unit.controller.world import World, incarnation, registration
 
 SETTINGS = LivenessSettings()
+CLOSED, SILENCE = NoResponse.PORT_CLOSED, NoResponse.SILENCE
 
 
 class Case:
@@ -53,7 +57,7 @@ class Case:
             effects += self.liveness.on_tick(self.now)
         return effects
 
-    def probed(self, broker_id: int, found: Uuid | None) -> list[Effect]:
+    def probed(self, broker_id: int, found: Uuid | NoResponse) -> list[Effect]:
         return self.liveness.on_probe(broker_id, self.world.epoch(broker_id), found, self.now)
 
     def publish_image(self) -> None:
@@ -106,7 +110,7 @@ def test_a_suspect_that_fails_its_probe_is_fenced() -> None:
     case = Case(brokers=1)
     case.heartbeat(1)
     case.liveness.on_session_broken(1, 1, case.now)
-    assert _fences(case.probed(1, None)) == [
+    assert _fences(case.probed(1, CLOSED)) == [
         (1, "its connection to the controller broke and it did not respond to a probe")
     ]
 
@@ -120,7 +124,9 @@ def test_a_suspect_replaced_by_another_incarnation_is_fenced() -> None:
 
 
 def test_a_suspect_that_answers_keeps_its_lease_and_is_probed_again() -> None:
-    case = Case(brokers=1)
+    case = Case()
+    case.world.fence(2)
+    case.publish_image()
     case.heartbeat(1)
     case.liveness.on_session_broken(1, 1, case.now)
     assert case.probed(1, incarnation(1)) == []
@@ -138,14 +144,14 @@ def test_a_broker_that_reconnects_is_not_suspected() -> None:
     assert case.liveness.on_session_broken(1, 1, case.now) == []
     case.liveness.on_session_broken(2, 1, case.now)
     case.heartbeat(1, session=3)
-    assert case.probed(1, None) == []
+    assert case.probed(1, CLOSED) == []
 
 
 def test_a_probe_of_an_earlier_incarnation_is_ignored() -> None:
     case = Case()
     case.heartbeat(1)
     case.liveness.on_session_broken(1, 1, case.now)
-    assert case.liveness.on_probe(1, case.world.epoch(1) - 1, None, case.now) == []
+    assert case.liveness.on_probe(1, case.world.epoch(1) - 1, CLOSED, case.now) == []
 
 
 def test_a_new_controller_grants_leases_and_soon_probes_unconnected_brokers() -> None:
@@ -156,7 +162,7 @@ def test_a_new_controller_grants_leases_and_soon_probes_unconnected_brokers() ->
     (probe,) = case.tick(300)
     assert isinstance(probe, Probe)
     assert probe.broker_id == 1
-    assert _fences(case.probed(1, None)) == [
+    assert _fences(case.probed(1, CLOSED)) == [
         (1, "it did not connect to the new controller and it did not respond to a probe")
     ]
 
@@ -201,11 +207,11 @@ def test_a_probe_that_failed_during_a_controller_stall_is_ignored() -> None:
     case.heartbeat(1)
     case.liveness.on_session_broken(1, 1, case.now)
     case.now += 30_000
-    assert case.probed(1, None) == []
+    assert case.probed(1, CLOSED) == []
     case.tick(30_100)
     (probe, *_) = case.tick(30_400)
     assert isinstance(probe, Probe)
-    assert len(_fences(case.probed(1, None))) == 1
+    assert len(_fences(case.probed(1, CLOSED))) == 1
 
 
 def test_a_fenced_broker_is_unfenced_when_it_has_caught_up() -> None:
@@ -247,7 +253,7 @@ def test_a_competing_registration_triggers_a_probe_of_the_registered_broker() ->
     assert case.liveness.on_competing_registration(1, incarnation(1), case.now) == [], (
         "a repeated registration of the same incarnation triggers no probe"
     )
-    assert case.probed(1, None) == [], "a failed probe does not fence a broker with an open session"
+    assert case.probed(1, CLOSED) == [], "a failed probe does not fence a broker with an open session"
     case.now += 1000
     case.liveness.on_competing_registration(1, incarnation(1, life=2), case.now)
     ((_, reason),) = _fences(case.probed(1, incarnation(1, life=2)))
@@ -294,7 +300,7 @@ def test_the_lowest_applied_offset_counts_unfenced_brokers_only() -> None:
 def test_a_new_controller_fences_the_brokers_that_failed_together_in_one_command() -> None:
     case = Case(brokers=3)
     case.tick(300)
-    assert case.probed(1, None) == case.probed(2, None) == []
+    assert case.probed(1, CLOSED) == case.probed(2, CLOSED) == []
     fences = case.heartbeat(3)
     assert [(each.broker_id, [other.broker_id for other in each.others]) for each in fences] == [(1, [2]), (2, [1])]
 
@@ -310,9 +316,9 @@ def test_leases_that_expire_shortly_after_each_other_are_one_failure() -> None:
 
 def test_brokers_that_are_alive_do_not_delay_a_fence() -> None:
     case = Case()
-    case.liveness.on_controller_replaced(1, case.now)
+    case.liveness.on_controller_replaced(1, case.now, has_hung_up=True)
     case.probed(2, incarnation(2))
-    assert [each.others for each in case.probed(1, None)] == [()]
+    assert [each.others for each in case.probed(1, CLOSED)] == [()]
 
 
 def _fences_while_applying(offsets: Callable[[int], dict[int, int]], case: Case, until_ms: int) -> set[tuple[int, str]]:
@@ -341,3 +347,47 @@ def test_a_stall_of_the_controller_does_not_count_as_time_without_metadata() -> 
     _fences_while_applying(lambda _: {1: 0}, case, 2000)
     case.now += 20_000
     assert not _fences_while_applying(lambda _: {1: 0}, case, 25_000)
+
+
+_SIGNS_OF_DEATH = {
+    "its session ends": lambda case: case.heartbeat(1) + case.liveness.on_session_broken(1, 1, case.now),
+    "its node's controller dies": lambda case: case.liveness.on_controller_replaced(1, case.now, has_hung_up=True),
+    "its id is claimed": lambda case: case.liveness.on_competing_registration(1, incarnation(1, life=2), case.now),
+}
+
+
+@pytest.mark.parametrize("has_responded", [False, True])
+@pytest.mark.parametrize("sign", _SIGNS_OF_DEATH)
+def test_a_silent_probe_counts_only_between_a_sign_of_death_and_the_next_response(sign, has_responded):
+    case = Case(brokers=1)
+    case.tick(400)
+    assert case.probed(1, SILENCE) == []
+    _SIGNS_OF_DEATH[sign](case)
+    if has_responded:
+        case.probed(1, incarnation(1))
+    assert bool(_fences(case.probed(1, SILENCE))) != has_responded
+
+
+def test_a_new_controller_gives_a_silent_broker_a_whole_lease():
+    case = Case()
+    case.liveness.on_controller_replaced(1, case.now, has_hung_up=False)
+    for at in range(100, 2000, 100):
+        assert not _fences(case.tick(at) + case.heartbeat(2) + case.probed(1, SILENCE))
+    assert _fences(case.tick(2000)) == [(1, "it sent no heartbeat for 2.0 s")]
+
+
+def test_silence_never_fences_the_only_broker():
+    case = Case(brokers=1)
+    case.heartbeat(1)
+    effects = case.tick(2000) + case.liveness.on_session_broken(1, 1, case.now)
+    assert not _fences(effects + case.probed(1, SILENCE) + case.tick(60_000))
+    assert _fences(case.probed(1, CLOSED))
+
+
+@pytest.mark.parametrize("ticks_first", [False, True])
+def test_a_session_that_ended_during_a_stall_of_the_controller_is_no_sign_of_death(ticks_first):
+    case = Case(brokers=1)
+    case.now += 30_000
+    case.tick(30_000 + ticks_first)
+    _SIGNS_OF_DEATH["its session ends"](case)
+    assert not _fences(case.tick(31_100) + case.probed(1, SILENCE))

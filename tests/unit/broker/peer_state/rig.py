@@ -5,9 +5,10 @@ from dataclasses import replace
 from broker.clocks import AgreedClock
 from broker.peer_state.table import PeerTable
 from cluster.metadata.releases import CURRENT
+from cluster.timeouts import DEFAULT_TIMEOUTS
 from tests.unit.broker.api.rig import broker_image, cluster_image
 
-LEASE_MS = 2000
+OVERDUE_MS, FENCING_MS = DEFAULT_TIMEOUTS.overdue_ms, DEFAULT_TIMEOUTS.fencing_ms
 
 
 def image_of(*broker_ids, fenced=(), offset=10):
@@ -15,8 +16,8 @@ def image_of(*broker_ids, fenced=(), offset=10):
     return replace(cluster_image({}, brokers=brokers), offset=offset)
 
 
-def peer_table(clock, image=lambda: image_of(1, 2), broker_id=1):
-    return PeerTable(broker_id=broker_id, clock=AgreedClock(clock), image=image, lease_ms=LEASE_MS)
+def peer_table(clock, image=lambda: image_of(1, 2), broker_id=1, timeouts=DEFAULT_TIMEOUTS):
+    return PeerTable(broker_id=broker_id, clock=AgreedClock(clock), image=image, timeouts=timeouts)
 
 
 def find_all_down(peers):

@@ -6,16 +6,16 @@ from dataclasses import replace
 import pytest
 
 from broker.peer_state.polling import PING, Polling
-from broker.peer_state.table import OVERDUE_MS
 from cluster.metadata.releases import CURRENT, V0_7
 from cluster.rpc.broker_pb2 import PingResponse
 from cluster.seams import Refused, Unavailable
 from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
-from tests.unit.broker.peer_state.rig import image_of, peer_table
+from tests.unit.broker.peer_state.rig import OVERDUE_MS, image_of, peer_table
 
 #: The time that a call takes in each direction.
 ONE_WAY_S = 0.001
+SLOW_MS = 1500
 
 
 class Broker:
@@ -55,6 +55,10 @@ class Broker:
         await asyncio.sleep(ONE_WAY_S)
         if peer.fault == "frozen":
             await asyncio.sleep(timeout_ms / 1000)
+        if peer.fault == "slow":
+            await asyncio.sleep(min(timeout_ms, SLOW_MS) / 1000)
+            if timeout_ms < SLOW_MS:
+                raise Unavailable(peer.fault)
         if peer.fault == "stalls the caller":
             await asyncio.sleep(20)
         if peer.fault == "refusing":
@@ -180,5 +184,21 @@ def test_the_ping_of_an_earlier_release_gets_the_metadata_offset():
     async def main():
         first, _, _ = three_brokers()
         assert PingResponse.FromString(await first.handlers[PING]("broker", b"")).metadata_offset == first.image.offset
+
+    run(main)
+
+
+def test_a_broker_that_responds_within_the_lease_is_never_unreachable():
+    async def main():
+        first, second, third = three_brokers()
+        second.fault, third.fault = "slow", "frozen"
+        first.tasks += map(
+            asyncio.ensure_future, (first.polling.run_periodic_rounds(list), first.polling.run_patient_rounds())
+        )
+        named = set()
+        for _ in range(300):
+            await asyncio.sleep(0.1)
+            named.update(first.peers.unreachable())
+        assert named == {3}
 
     run(main)

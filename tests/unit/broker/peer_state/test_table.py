@@ -4,12 +4,11 @@ from dataclasses import replace
 
 import pytest
 
-from broker.peer_state.table import CATCH_UP_MS, FENCING_MS, OVERDUE_MS, RECENT_MS, TICK_MS, TIMEOUT_MS
+from broker.peer_state.table import CATCH_UP_MS, RECENT_MS, TICK_MS
 from cluster.metadata.releases import V0_6, V0_7
+from cluster.timeouts import ATTEMPT_MS
 from tests.fakes.clocks import ManualClock
-from tests.unit.broker.peer_state.rig import LEASE_MS, image_of, peer_table
-
-ALIVE_AFTER_MS = LEASE_MS + FENCING_MS
+from tests.unit.broker.peer_state.rig import FENCING_MS, OVERDUE_MS, image_of, peer_table
 
 
 class Broker:
@@ -39,18 +38,18 @@ class Broker:
     def fail_for(self, broker_id, duration_ms):
         """Let two calls fail. The timeout of the second ends `duration_ms` after the first has begun."""
         self.call(broker_id, "silent")
-        self.clock.advance(duration_ms - TIMEOUT_MS)
+        self.clock.advance(duration_ms - ATTEMPT_MS)
         self.call(broker_id, "silent")
 
     def knows_of_deaths(self):
         since_ms = self.peers.alive_since_ms()
-        assert since_ms == self.clock.now_ms() - ALIVE_AFTER_MS or since_ms < -(10**15)
+        assert since_ms == self.clock.now_ms() - FENCING_MS or since_ms < -(10**15)
         return since_ms > -(10**15)
 
 
 def test_the_delays_are_those_of_the_manual():
-    assert (TIMEOUT_MS, RECENT_MS, OVERDUE_MS, CATCH_UP_MS, ALIVE_AFTER_MS) == (1000, 5000, 1500, 1000, 5000)
-    assert 2 * TICK_MS + TIMEOUT_MS == OVERDUE_MS, "the first quick round ends before the controllers count as silent"
+    assert (ATTEMPT_MS, RECENT_MS, OVERDUE_MS, CATCH_UP_MS, FENCING_MS) == (1000, 5000, 1500, 1000, 5000)
+    assert 2 * TICK_MS + ATTEMPT_MS == OVERDUE_MS, "the first quick round ends before the controllers count as silent"
 
 
 # The controllers.
@@ -88,7 +87,7 @@ def test_stalls_add_up_and_are_no_silence_but_excuse_no_later_silence():
 
 def test_a_broker_that_stays_unfenced_beyond_its_lease_is_alive():
     broker = Broker()
-    broker.run(ALIVE_AFTER_MS - TICK_MS, overdue_ms=OVERDUE_MS - 1)
+    broker.run(FENCING_MS - TICK_MS, overdue_ms=OVERDUE_MS - 1)
     broker.clock.advance(TICK_MS - 1)
     assert not broker.knows_of_deaths()
     for _ in range(2):
@@ -100,9 +99,9 @@ def test_a_broker_that_stays_unfenced_beyond_its_lease_is_alive():
 @pytest.mark.parametrize("is_stall", [False, True])
 def test_that_wait_begins_again_after_silent_controllers_or_a_stall(is_stall, beyond_ms):
     broker = Broker()
-    broker.run(ALIVE_AFTER_MS)
+    broker.run(FENCING_MS)
     broker.tick(*(0, OVERDUE_MS + beyond_ms) if is_stall else (OVERDUE_MS + beyond_ms, 0))
-    broker.run(ALIVE_AFTER_MS - TICK_MS)
+    broker.run(FENCING_MS - TICK_MS)
     assert not broker.knows_of_deaths()
     broker.run(TICK_MS)
     assert broker.knows_of_deaths()
@@ -110,7 +109,7 @@ def test_that_wait_begins_again_after_silent_controllers_or_a_stall(is_stall, be
 
 def test_a_stall_counts_before_the_tick_that_follows_it():
     broker = Broker()
-    broker.run(ALIVE_AFTER_MS)
+    broker.run(FENCING_MS)
     broker.clock.advance(TICK_MS + OVERDUE_MS - 1)
     assert broker.knows_of_deaths()
     for _ in range(2):
@@ -152,7 +151,7 @@ def test_fenced_brokers_and_brokers_without_a_clock_are_left_out():
     assert [each.broker_id for each in broker.peers.unfenced()] == [3, 4, 5]
     assert [each.broker_id for each in broker.peers.with_clock()] == [1, 3, 4]
     for each in (1, 3, 4, 5):
-        broker.fail_for(each, 2 * RECENT_MS)
+        broker.fail_for(each, 2 * FENCING_MS)
     assert broker.peers.unreachable() == (3, 4)
 
 
@@ -164,7 +163,7 @@ def test_a_call_that_was_overtaken_does_not_count(newer, older):
     assert broker.peers.is_current(unless_down=False) == (newer == 10)
 
 
-@pytest.mark.parametrize(("duration_ms", "counts"), [(0, True), (TIMEOUT_MS + TICK_MS, True), (1251, False)])
+@pytest.mark.parametrize(("duration_ms", "counts"), [(0, True), (ATTEMPT_MS + TICK_MS, True), (1251, False)])
 def test_a_failure_counts_unless_this_broker_was_stalled(duration_ms, counts):
     broker = Broker(image_of(1, 2))
     broker.call(1, 10)
@@ -174,7 +173,7 @@ def test_a_failure_counts_unless_this_broker_was_stalled(duration_ms, counts):
 
 def test_a_broker_is_unreachable_once_all_calls_have_failed_for_a_while():
     broker = Broker()
-    broker.fail_for(1, RECENT_MS)
+    broker.fail_for(1, FENCING_MS)
     broker.clock.advance(1)
     assert broker.peers.unreachable() == ()
     broker.call(1, "closed")
@@ -186,12 +185,12 @@ def test_a_broker_is_unreachable_once_all_calls_have_failed_for_a_while():
 
 def test_failures_while_a_broker_is_fenced_do_not_count_afterwards():
     broker = Broker()
-    broker.fail_for(1, 2 * RECENT_MS)
+    broker.fail_for(1, 2 * FENCING_MS)
     broker.image = image_of(1, 2, 3, fenced=(1,))
     assert broker.peers.unreachable() == ()
-    broker.fail_for(1, 2 * RECENT_MS)
+    broker.fail_for(1, 2 * FENCING_MS)
     broker.image = image_of(1, 2, 3)
-    broker.fail_for(1, RECENT_MS)
+    broker.fail_for(1, FENCING_MS)
     assert broker.peers.unreachable() == ()
 
 
@@ -267,7 +266,7 @@ def test_a_broker_that_was_unregistered_is_forgotten():
 
 def test_a_clock_that_was_read_before_a_stall_is_left_out():
     broker = Broker()
-    broker.call(1, 10, TIMEOUT_MS + TICK_MS + 1)
+    broker.call(1, 10, ATTEMPT_MS + TICK_MS + 1)
     assert broker.peers.needs_controllers()
     assert (origins_after(broker), broker.peers.has_heard_a_broker()) == ([], False)
 

@@ -9,7 +9,7 @@ from broker.replication.flusher import Flusher
 from broker.replication.follower_streams import FollowerStreams
 from broker.replication.frames import FOLLOW_METHOD, decode_follower_frame, decode_leader_frame, encode_frame
 from broker.replication.leader_session import SessionLimits
-from broker.replication.leader_streams import HELLO_TIMEOUT_MS, HIGH_WATERMARK_DELAY_MS, OFFSETS_DELAY_MS, LeaderStreams
+from broker.replication.leader_streams import HIGH_WATERMARK_DELAY_MS, OFFSETS_DELAY_MS, LeaderStreams
 from broker.replication.partition import Partition
 from cluster.host.disk import HostDisk, HostFile
 from cluster.ids import Endpoint, TopicIdPartition
@@ -193,20 +193,6 @@ def test_an_invariant_violation_ends_the_process_and_not_only_the_stream(tmp_pat
         await net.serve(FOLLOW_METHOD, "broker-2", NarrowStream(encode_frame(hello)))
         await asyncio.sleep(1)
         assert [str(failure) for failure in spawner.failures] == ["a rule is broken"]
-
-    run(scene)
-
-
-def test_a_stream_without_a_hello_times_out(tmp_path: Path) -> None:
-    async def scene() -> None:
-        net, spawner = ServingNet(Hub(), "broker-1"), Spawner()
-        leader_streams(net, spawner, replica(tmp_path, 1))
-        stream = NarrowStream(b"")
-        stream._frames.clear()
-        started_ms = LoopClock().now_ms()
-        await net.serve(FOLLOW_METHOD, "broker-2", stream)
-        assert LoopClock().now_ms() - started_ms == HELLO_TIMEOUT_MS
-        assert not spawner.failures
 
     run(scene)
 

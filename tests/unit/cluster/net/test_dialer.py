@@ -13,13 +13,14 @@ from cluster.net.http2 import Http2Connection
 def test_the_connection_of_an_ended_stream_is_freed() -> None:
     """A follower opens a new stream whenever it gets its first partition from a leader, and each has a large buffer."""
 
-    async def prepare(_: Http2Connection) -> None:
-        pass
+    async def prepare(connection):
+        return connection.open(())
 
     async def main() -> None:
         dialer = Dialer(lambda: Http2Connection(None))
         with socket.create_server(("127.0.0.1", 0)) as server:
-            connection = await dialer.exclusive(Endpoint(*server.getsockname()), "replicate", None, prepare)
+            peer = Endpoint(*server.getsockname())
+            connection = (await dialer.exclusive(peer, "broker-1", "replicate", None, prepare)).connection
             connection.abort("the stream ended")
         reference = weakref.ref(connection)
         del connection

@@ -17,6 +17,7 @@ from cluster.net.header_codec import Headers
 from cluster.net.http2 import Http2Connection, Http2Stream
 from cluster.net.loop_net import LoopNet
 from cluster.seams import StreamBroken, Unavailable
+from cluster.timeouts import DEFAULT_TIMEOUTS, PING_MS
 
 REQUEST = ((":method", "POST"), (":path", "/t.T/Talk"))
 
@@ -265,7 +266,7 @@ def test_keepalive_closes_a_silent_connection_unless_the_local_process_was_stall
     async def scenario() -> None:
         pair = Pair()
         stream, _ = pair.talk()
-        for _ in range(3 * http2.SILENT_INTERVALS_MAX):
+        for _ in range(3 * DEFAULT_TIMEOUTS.silence_ms // PING_MS):
             await asyncio.sleep(0.002)
             pair.carry()
         assert stream.reason is None

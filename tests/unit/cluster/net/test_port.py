@@ -13,6 +13,7 @@ from cluster.net import port as port_module
 from cluster.net.grpc_net import GrpcNet
 from cluster.net.loop_net import LoopNet
 from cluster.net.port import Port
+from cluster.timeouts import Timeouts
 from tests.unit.cluster.net.test_tls_port import FakeHandshakeObserver
 
 
@@ -107,7 +108,7 @@ def test_a_client_waits_only_for_a_while(monkeypatch):
 @pytest.mark.parametrize("first", [b"", b"PR", b"\x16\x03\x01\x02\0"])
 def test_an_unclassified_connection_is_treated_as_a_client(monkeypatch, first):
     """The client timeouts then apply to the connection."""
-    monkeypatch.setattr(port_module, "FIRST_BYTES_S", 0.02)
+    monkeypatch.setattr(Timeouts, "progress_ms", 20)
 
     async def scenario():
         async with shared_port() as (_, _, ask_as_client):

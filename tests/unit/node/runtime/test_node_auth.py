@@ -21,6 +21,7 @@ from cluster.net.loop_net import LoopNet
 from cluster.seams import Unavailable
 from cluster.security.acls import Acl, AclOperation, AclResourceType, PatternType, Permission
 from cluster.security.scram import ScramMechanism, credential, salted_password
+from cluster.timeouts import Timeouts
 from node.runtime.node_auth import NodeAuth
 from tests.unit.cluster.security.certificate_authority import Authority
 
@@ -357,7 +358,7 @@ def test_stalled_tls_handshakes_do_not_lock_nodes_out(monkeypatch):
 
 
 def test_a_silent_connection_to_a_node_port_is_closed(monkeypatch):
-    monkeypatch.setattr(loop_net, "UNAUTHENTICATED_TIMEOUT_S", 0.01)
+    monkeypatch.setattr(Timeouts, "progress_ms", 10)
 
     async def scenario():
         async with serving(SECURED["plain"]) as cluster:

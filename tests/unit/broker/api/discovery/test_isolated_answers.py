@@ -7,8 +7,7 @@ import pytest
 from broker.api.discovery.isolated_answers import ISOLATED_ANSWERS, REFUSALS, STANDING_CODES, Answer
 from broker.api.discovery.redirects import FIRST_ROUND_MS, STAY_MS, Redirects
 from broker.api.guards.table import GUARDS
-from broker.peer_state.table import OVERDUE_MS
-from broker.replication.isolation import CUT_OFF_MS, Isolation
+from broker.replication.isolation import Isolation
 from broker.requests.responses import CloseConnection, DeferredResponse, RequestContext
 from broker.requests.turns import as_future
 from cluster.errors import ErrorCode
@@ -22,7 +21,7 @@ from tests.unit.broker.api.guards.requests import SECRET, TOPIC, sample_requests
 from tests.unit.broker.api.guards.test_guards import codes
 from tests.unit.broker.api.rig import topic_id, turn
 from tests.unit.broker.network.wire_rig import on_loop
-from tests.unit.broker.peer_state.rig import find_all_down, peer_table
+from tests.unit.broker.peer_state.rig import FENCING_MS, OVERDUE_MS, find_all_down, peer_table
 
 
 class StaleBroker(GuardedBroker):
@@ -91,7 +90,7 @@ def test_every_api_has_a_row_and_one_without_is_refused(tmp_path):
 @pytest.mark.parametrize("followers_too", [True, False])
 @on_loop
 async def test_a_broker_that_is_cut_off_sends_away_exactly_the_clients_that_it_refuses(tmp_path, topics, followers_too):
-    broker = await StaleBroker(tmp_path, topics).lose_controllers(CUT_OFF_MS, followers_too=followers_too)
+    broker = await StaleBroker(tmp_path, topics).lose_controllers(FENCING_MS, followers_too=followers_too)
     refused, closed = await broker.answer_samples()
     assert closed <= refused
     assert refused - closed <= apis_with(Answer.AS_ALWAYS, Answer.WRITE, Answer.RECORDS)
@@ -101,7 +100,7 @@ async def test_a_broker_that_is_cut_off_sends_away_exactly_the_clients_that_it_r
 
 @on_loop
 async def test_an_election_of_the_controllers_closes_no_connection(tmp_path):
-    broker = await StaleBroker(tmp_path, topics=()).lose_controllers(CUT_OFF_MS - 1, followers_too=False)
+    broker = await StaleBroker(tmp_path, topics=()).lose_controllers(FENCING_MS - 1, followers_too=False)
     refused, closed = await broker.answer_samples()
     assert refused
     assert not closed
@@ -112,7 +111,7 @@ async def test_a_broker_whose_metadata_all_others_confirm_answers_as_always(tmp_
     healthy = await StaleBroker(tmp_path / "healthy", topics=()).lose_controllers(0, followers_too=False)
     broker = StaleBroker(tmp_path / "confirmed", topics=())
     find_all_down(broker.peers)
-    await broker.lose_controllers(CUT_OFF_MS, followers_too=False)
+    await broker.lose_controllers(FENCING_MS, followers_too=False)
     for sample in sample_requests(topic_id(TOPIC)):
         responses = [await each.answer("new", sample.request, sample.version) for each in (healthy, broker)]
         assert list(codes(responses[0])) == list(codes(responses[1]))
@@ -134,10 +133,10 @@ async def test_no_api_gives_a_final_error_for_a_topic_that_was_created_after_the
 @pytest.mark.parametrize("are_back", [False, True])
 @on_loop
 async def test_a_missing_topic_is_unknown_and_its_client_is_sent_away_unless_the_controllers_return(tmp_path, are_back):
-    broker = await StaleBroker(tmp_path).lose_controllers(CUT_OFF_MS, followers_too=False)
+    broker = await StaleBroker(tmp_path).lose_controllers(FENCING_MS, followers_too=False)
     request = MetadataRequest(topics=[MetadataRequestTopic(name="missing")])
     assert (await broker.answer("new", request, 9)).topics[0].error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-    broker.overdue_ms = 0 if are_back else CUT_OFF_MS
+    broker.overdue_ms = 0 if are_back else FENCING_MS
     broker.peers.on_tick(broker.overdue_ms)
     broker.redirects.check()
     broker.clock.advance(STAY_MS)
@@ -161,7 +160,7 @@ async def test_a_coordinator_that_may_be_replaced_neither_names_itself_nor_repor
 
 @on_loop
 async def test_a_new_producer_does_not_wait_for_ids_that_cannot_come(tmp_path):
-    broker = await StaleBroker(tmp_path).lose_controllers(CUT_OFF_MS, followers_too=False)
+    broker = await StaleBroker(tmp_path).lose_controllers(FENCING_MS, followers_too=False)
 
     async def never_respond(*_):
         await as_future(DeferredResponse())

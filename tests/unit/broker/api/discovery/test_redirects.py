@@ -12,7 +12,7 @@ from broker.api.fetch.list_offsets import OffsetsApi
 from broker.api.fetch.sessions import FetchSessions
 from broker.api.produce.handler import ProduceApi
 from broker.api.slicings import slice_all
-from broker.peer_state.table import CATCH_UP_MS, OVERDUE_MS, TICK_MS
+from broker.peer_state.table import CATCH_UP_MS, TICK_MS
 from broker.replication.isolation import Isolation
 from broker.replication.leadership import ACKS_ALL
 from broker.requests.registry import ApiTable
@@ -30,7 +30,7 @@ from cluster.wire.messages.list_offsets import (
 from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from tests.fakes.clocks import ManualClock
 from tests.unit.broker.network.wire_rig import Client, on_loop, sent
-from tests.unit.broker.peer_state.rig import find_all_down, peer_table
+from tests.unit.broker.peer_state.rig import OVERDUE_MS, find_all_down, peer_table
 from tests.unit.broker.replication.rig import TOPIC_ID, WALL_MS, Stream, image, records, replica
 
 

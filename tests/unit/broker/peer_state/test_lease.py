@@ -1,0 +1,99 @@
+"""A leader that may have been replaced during its pause holds acks=1 back, but no longer than it must."""
+
+import pytest
+
+from broker.peer_state.table import TICK_MS
+from broker.replication.leadership import ACKS_ALL
+from cluster.errors import ErrorCode, KafkaError
+from cluster.timeouts import DEFAULT_TIMEOUTS, ELECTION_MS
+from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
+from tests.unit.broker.api.discovery.test_redirects import Leader
+from tests.unit.broker.peer_state.rig import find_all_down, image_of
+from tests.unit.broker.replication.rig import WALL_MS, image, records
+
+LEASE_MS = DEFAULT_TIMEOUTS.lease_ms
+
+
+class PausedLeader(Leader):
+    """The broker has just woken, and no timer has run yet."""
+
+    def __init__(self, directory, pause_ms=LEASE_MS):
+        super().__init__(directory)
+        self.peers.image = lambda: image_of(1, 2, 3)
+        self.lease = self.peers.lease = self.partition.lease
+        self.responded_ms = self.clock.now_ms()
+        self.lease.renew(self.responded_ms, self.responded_ms)
+        self.clock.advance(pause_ms)
+
+    def produce(self):
+        """Return a function that gives the error code, or None while the response is held back."""
+        data = TopicProduceData(name="t", partition_data=[PartitionProduceData(index=0, records=records("b"))])
+        result = self.send(ProduceRequest(acks=1, timeout_ms=30_000, topic_data=[data]), 9, "producer")
+        responses = [result] if isinstance(result, ProduceResponse) else []
+        if not responses:
+            result.deliver_to(responses.append)
+        return lambda: responses[0].responses[0].partition_responses[0].error_code if responses else None
+
+    def run(self, duration_ms, *, has_controllers=False):
+        for _ in range(duration_ms // TICK_MS):
+            self.clock.advance(TICK_MS)
+            now_ms = self.clock.now_ms()
+            if has_controllers:
+                self.responded_ms = now_ms
+                self.lease.renew(now_ms, now_ms)
+            self.overdue_ms = now_ms - self.responded_ms - 500
+            self.tick()
+            self.partition.leading().on_tick(now_ms)
+
+
+def test_a_pause_within_the_lease_delays_nothing(tmp_path):
+    assert PausedLeader(tmp_path, LEASE_MS - 1).produce()() == ErrorCode.NONE
+
+
+def test_a_write_is_acknowledged_once_every_successor_has_it(tmp_path):
+    leader = PausedLeader(tmp_path)
+    outcome = leader.produce()
+    for follower in (2, 3):
+        assert outcome() is None
+        leader.partition.leading().on_follower_end_offset(follower, 100 + follower, 2, 0)
+    assert outcome() == ErrorCode.NONE
+
+
+def test_a_controller_that_has_paused_too_cannot_confirm_a_replaced_leader(tmp_path):
+    leader = PausedLeader(tmp_path)
+    leader.run(ELECTION_MS // 2, has_controllers=True)
+    outcome = leader.produce()
+    leader.partition.on_image(image(2, 5), 0)
+    assert outcome() == ErrorCode.NOT_LEADER_OR_FOLLOWER
+
+
+@pytest.mark.parametrize("has_controllers", [False, True])
+def test_a_silent_follower_delays_writes_only_for_a_while(tmp_path, has_controllers):
+    leader = PausedLeader(tmp_path)
+    leader.partition.leading().role.on_followed(2, lambda: 1)
+    outcome = leader.produce()
+    leader.run(LEASE_MS + ELECTION_MS + TICK_MS, has_controllers=has_controllers)
+    assert outcome() == leader.produce()() == ErrorCode.NONE
+    leader.clock.advance(LEASE_MS)
+    assert leader.produce()() is None
+
+
+def test_a_leader_that_wakes_behind_a_cut_acknowledges_nothing(tmp_path):
+    leader = PausedLeader(tmp_path, 0)
+    find_all_down(leader.peers)
+    leader.run(TICK_MS)
+    leader.clock.advance(LEASE_MS)
+    outcome = leader.produce()
+    leader.run(LEASE_MS + TICK_MS)
+    assert outcome() == ErrorCode.NOT_LEADER_OR_FOLLOWER
+
+
+def test_the_last_node_alive_goes_on_with_acks_1(tmp_path):
+    leader = PausedLeader(tmp_path)
+    find_all_down(leader.peers)
+    for _ in range(40):
+        outcome = leader.produce()
+        leader.run(TICK_MS)
+        assert outcome() == ErrorCode.NONE
+    with pytest.raises(KafkaError):
+        leader.partition.leading().append(records("c"), ACKS_ALL, WALL_MS)
