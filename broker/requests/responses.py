@@ -4,6 +4,7 @@ A handler returns a response, an encoded response, a deferred response, or None.
 """
 
 import asyncio
+import re
 from collections.abc import Callable, Coroutine
 from struct import Struct
 from typing import Any, Final, Generic, NamedTuple, Protocol, TypeAlias, TypeVar
@@ -38,19 +39,22 @@ class SaslHandler(Protocol):
 
 #: The functions to call when a connection closes, each under a key with which its owner can remove it.
 CloseCallbacks: TypeAlias = dict[object, Callable[[], object]]
-#: The software names of clients that are not built on librdkafka.
-OTHER_CLIENTS: Final = frozenset(
-    ("", "aiokafka", "apache-kafka-java", "blumfeld-python", "kafka-python", "kgo", "sarama")
-)
+#: A wrapper of librdkafka chooses the software name and version. Most keep "rdkafka" in one of them.
+_LIBRDKAFKA: Final = re.compile(r"rdkafka|^(confluent-kafka-|clickhouse|karafka|waterdrop)", re.IGNORECASE)
 
 
 class ClientSoftware:
-    """The software name that the client of a connection gave in ApiVersions, or "" (KIP-511)."""
+    """What the client of a connection has said about itself in ApiVersions (KIP-511)."""
 
-    __slots__ = ("name",)
+    __slots__ = ("is_librdkafka", "name")
 
     def __init__(self) -> None:
         self.name = ""
+        self.is_librdkafka = False
+
+    def identify(self, name: str, version: str = "") -> None:
+        self.name = name
+        self.is_librdkafka = _LIBRDKAFKA.search(f"{name} {version}") is not None
 
 
 class RequestContext(NamedTuple):
@@ -76,9 +80,9 @@ class RequestContext(NamedTuple):
     close: Callable[[], None] | None = None
 
 
-def may_be_librdkafka(context: RequestContext) -> bool:
-    """librdkafka always sends a name, but the program that wraps it chooses which."""
-    return context.software is not None and context.software.name not in OTHER_CLIENTS
+def is_librdkafka(context: RequestContext) -> bool:
+    """Return whether the workarounds for librdkafka apply. A client that is not recognized gets Kafka's behaviour."""
+    return context.software is not None and context.software.is_librdkafka
 
 
 @value_class(frozen=True, slots=True)

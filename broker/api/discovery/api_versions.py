@@ -58,7 +58,7 @@ class ApiVersionsApi:
         ):
             return encoded(ApiVersionsResponse(error_code=ErrorCode.INVALID_REQUEST), version)
         if context.software is not None:
-            context.software.name = request.client_software_name
+            context.software.identify(request.client_software_name, request.client_software_version)
         if self._images is not None and self._images.image.features is not self._image.features:
             self._image = self._images.image
             self._responses.clear()

@@ -25,7 +25,7 @@ from broker.metadata.cluster_view import Images, controller_id, fenced_brokers, 
 from broker.metadata.failover import DETECTION_MS, NEW_CLIENT_DETECTION_MS, FailoverTracker
 from broker.quotas.mutation_quota import MutationQuota
 from broker.requests.registry import serves
-from broker.requests.responses import Encoded, HandlerResult, RequestContext, encoded_in_steps, may_be_librdkafka
+from broker.requests.responses import Encoded, HandlerResult, RequestContext, encoded_in_steps, is_librdkafka
 from broker.requests.turns import respond_in_turns
 from cluster.errors import ErrorCode
 from cluster.ids import ZERO_UUID, Uuid
@@ -157,7 +157,7 @@ class MetadataApi:
 
     def _listed_fenced(self, context: RequestContext) -> tuple[int, ...]:
         """Return the fenced brokers to list. Only librdkafka needs them, and other clients send requests to them."""
-        if self._failover is None or not may_be_librdkafka(context):
+        if self._failover is None or not is_librdkafka(context):
             return ()
         return self._failover.recently_fenced()
 

@@ -19,7 +19,7 @@ from broker.api.pending_response import PartCollector, PendingResponse, caller_o
 from broker.coordinator.effects import Waiter
 from broker.coordinator.groups.coordinator import GroupCoordinator
 from broker.requests.registry import serves
-from broker.requests.responses import HandlerResult, RequestContext, may_be_librdkafka
+from broker.requests.responses import HandlerResult, RequestContext, is_librdkafka
 from cluster.errors import ErrorCode
 from cluster.wire.messages.offsets import (
     OFFSET_COMMIT,
@@ -92,7 +92,7 @@ class CommittedOffsetsApi:
 
     def _fetch(self, group: OffsetFetchRequestGroup, waiter: Waiter, context: RequestContext, *, stable: bool) -> None:
         by_id = context.api_version >= _FIRST_FETCH_VERSION_BY_ID
-        unstable_offset = _LIBRDKAFKA_UNSTABLE_OFFSET if may_be_librdkafka(context) else -1
+        unstable_offset = _LIBRDKAFKA_UNSTABLE_OFFSET if is_librdkafka(context) else -1
         self._groups.query(
             group.group_id,
             lambda shard: shard.offsets.fetch_offsets(

@@ -7,12 +7,14 @@ recorded here too, so that a producer's later batches cannot overtake a rejected
 from typing import Protocol
 
 from broker.api.produce.pending_produce import PendingProduce
-from broker.api.produce.rejected_batches import ProducerPartition, RejectedBatches
+from broker.api.produce.rejected_batches import ProducerPartition, RejectedBatches, is_after
+from broker.api.produce.sequence_gaps import Gap, SequenceGaps
 from broker.api.produce.verification_queue import MarkerTarget
 from broker.log.append.validator import AppendOrigin, RecordsRejected
 from broker.log.partition_log import AppendInfo
 from broker.replication.lookup import ReplicaLookup
 from broker.replication.partition import Partition
+from broker.requests.responses import is_librdkafka
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Uuid
 from cluster.metadata.topic_names import is_legal_name
@@ -45,6 +47,7 @@ class Appender:
         self._replicas = replicas
         self._clock = clock
         self._rejected = RejectedBatches()
+        self._gaps = SequenceGaps()
 
     def check_order(self, topic: str | Uuid, partition: Partition, records: Buffer) -> None:
         """Raise KafkaError if an earlier batch of this producer was rejected and must be retried first."""
@@ -81,6 +84,8 @@ class Appender:
             if origin is not AppendOrigin.BURST and error.code is not ErrorCode.NOT_LEADER_OR_FOLLOWER:
                 traffic.produce_requests += 1
                 traffic.failed_produce_requests += 1
+                if error.code is ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER and pending and is_librdkafka(pending.context):
+                    self._check_gap(topic, partition, unpack_header(records, 0))
             raise
         traffic.produce_requests += 1
         if not is_duplicate:
@@ -95,6 +100,17 @@ class Appender:
         response.base_offset = base_offset
         response.log_append_time_ms = append_time
         response.log_start_offset = partition.tiers.start_offset
+
+    def _check_gap(self, topic: str | Uuid, partition: Partition, header: BatchHeader) -> None:
+        """Raise a retriable error, unless the gap before this batch has outlasted a retry."""
+        expected = partition.log.producers.next_sequence(header.producer_id, header.producer_epoch)
+        gap = Gap(partition.leading().role.leader_epoch, header.producer_epoch, expected, header.base_sequence)
+        is_ahead = expected is None or is_after(header.base_sequence, expected)
+        if is_ahead and not self._gaps.confirm(ProducerPartition(topic, partition.partition, header.producer_id), gap):
+            raise KafkaError(
+                ErrorCode.NOT_ENOUGH_REPLICAS,
+                f"the batches before sequence {header.base_sequence} are missing; retry all batches in order",
+            )
 
     def reject(
         self, topic: str | Uuid, records: Buffer | None, response: PartitionProduceResponse, error: KafkaError

@@ -22,14 +22,14 @@ class PendingProduce(DeferredResponse[ProduceResponse]):
     verification before they are appended.
     """
 
-    __slots__ = ("_add_hints", "_context", "_deadline_ms", "acks", "outstanding", "response", "transactional_id")
+    __slots__ = ("_add_hints", "_deadline_ms", "acks", "context", "outstanding", "response", "transactional_id")
 
     def __init__(
         self, add_hints: AddLeaderHints, context: RequestContext, request: ProduceRequest, deadline_ms: int
     ) -> None:
         super().__init__()
         self._add_hints = add_hints
-        self._context = context
+        self.context = context
         self._deadline_ms = deadline_ms
         self.acks = request.acks
         self.transactional_id = request.transactional_id
@@ -60,5 +60,5 @@ class PendingProduce(DeferredResponse[ProduceResponse]):
         self.outstanding -= 1
         response = self.response
         if response is not None and not self.outstanding:
-            self._add_hints(response, self._context)
+            self._add_hints(response, self.context)
             self.complete(response)

@@ -85,7 +85,7 @@ class RejectedBatches:
         if rejected is None:
             return
         # The previous leader may have written the rejected batch after all, so check for a gap in the log itself.
-        if _follows(header, rejected) and (next_sequence is None or _is_after(header.base_sequence, next_sequence)):
+        if _follows(header, rejected) and (next_sequence is None or is_after(header.base_sequence, next_sequence)):
             raise KafkaError(
                 rejected.code, f"the batch with sequence {rejected.sequence} was rejected and must be retried first"
             )
@@ -95,9 +95,9 @@ class RejectedBatches:
 
 def _follows(header: BatchHeader, rejected: _RejectedBatch) -> bool:
     """Return whether the batch comes after `rejected` in the same producer epoch."""
-    return header.producer_epoch == rejected.epoch and _is_after(header.base_sequence, rejected.sequence)
+    return header.producer_epoch == rejected.epoch and is_after(header.base_sequence, rejected.sequence)
 
 
-def _is_after(sequence: int, other: int) -> bool:
+def is_after(sequence: int, other: int) -> bool:
     """Compare two sequence numbers, allowing for wraparound."""
     return 0 < (sequence - other) & SEQUENCE_MASK <= SEQUENCE_MASK // 2

@@ -4,7 +4,7 @@ librdkafka drops its handle of a broker when all brokers are down or Metadata om
 the cached coordinator of a group. After AddOffsetsToTxn, `send_offsets_to_transaction` then waits for that handle, and
 ignores its timeout (librdkafka issues 5456 and 5511). The client looks for the coordinator again only when any of its
 connections changes state, which never happens in a quiet cluster.
-The closing can fail a transaction of another client, so only connections that may be librdkafka's are watched.
+The closing can fail a transaction of another client, so only librdkafka's connections are watched.
 
 This broker learns that the offsets have arrived when the group's coordinator asks it to verify the transaction.
 
@@ -17,7 +17,7 @@ from typing import Any, Final
 
 from broker.api.guards.common import map_response
 from broker.requests.registry import Handle
-from broker.requests.responses import CloseCallbacks, HandlerResult, RequestContext, may_be_librdkafka
+from broker.requests.responses import CloseCallbacks, HandlerResult, RequestContext, is_librdkafka
 from cluster.diagnostics.rate_limited_log import RateLimitedLog
 from cluster.metadata.topic_names import CONSUMER_OFFSETS
 from cluster.seams import Clock, Timer
@@ -63,7 +63,7 @@ class MissingOffsets:
     ) -> HandlerResult[Any]:
         name, callbacks = request.transactional_id, context.close_callbacks
         is_new = name not in self._watched and len(self._watched) < TRANSACTIONS_MAX
-        if not is_new or callbacks is None or not may_be_librdkafka(context):
+        if not is_new or callbacks is None or not is_librdkafka(context):
             return handle(request, context)
         unanswered = self._watched[name] = None, callbacks
         callbacks[self, name] = partial(self._forget, name)

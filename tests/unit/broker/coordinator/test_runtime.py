@@ -434,7 +434,8 @@ async def test_only_librdkafka_gets_another_unstable_offset_than_on_kafka(tmp_pa
     rig.lead(epoch=6)
     await rig.loaded()
     request, context = fetch_of(), RequestContext(7, "test", "PLAINTEXT", "here", software=ClientSoftware())
-    request.require_stable, context.software.name = True, name
+    request.require_stable = True
+    context.software.identify(name)
     (partition,) = rig.table[request.api.key].handle(request, context).topics[0].partitions
     assert (partition.error_code, partition.committed_offset) == (ErrorCode.UNSTABLE_OFFSET_COMMIT, offset)
 

@@ -40,7 +40,7 @@ def with_leader(leader: int, *, fenced: tuple[int, ...] = (), offset: int = 1) -
 class Case:
     def __init__(self) -> None:
         self.software = ClientSoftware()
-        self.software.name = "librdkafka"
+        self.software.identify("librdkafka")
         self.close_callbacks = {}
         self.metadata, self.leader, _ = three_brokers(with_leader(2))
         expected_change = partial(self.metadata.polling.wait_unless_current, self.next_change)
@@ -229,8 +229,13 @@ def test_only_librdkafka_is_told_of_a_fenced_broker():
     async def main():
         case = Case()
         case.metadata.image = with_leader(3, fenced=(2,), offset=2)
-        for name, listed in (("confluent-kafka-go", [1, 2, 3]), ("apache-kafka-java", [1, 3]), ("kgo", [1, 3])):
-            request = ApiVersionsRequest(client_software_name=name, client_software_version="1")
+        for name, version, listed in (
+            ("confluent-kafka-go", "1", [1, 2, 3]),
+            ("a-wrapper", "1-librdkafka-2.6", [1, 2, 3]),
+            ("apache-kafka-java", "1", [1, 3]),
+            ("an-unknown-client", "1", [1, 3]),
+        ):
+            request = ApiVersionsRequest(client_software_name=name, client_software_version=version)
             ApiVersionsApi(()).api_versions(request, RequestContext(3, None, "", "", software=case.software))
             assert await case.ask() == (listed, 3)
 

@@ -339,6 +339,6 @@ def test_java_gets_an_empty_name_for_an_unknown_id_because_its_consumer_fails_on
     handle = broker_with(tmp_path, two_topics()).table[METADATA.key].handle
     context = RequestContext(12, None, "PLAINTEXT", "here", software=ClientSoftware())
     for software, name in (("librdkafka", None), ("apache-kafka-java", "")):
-        context.software.name = software
+        context.software.identify(software)
         body = handle(metadata_request(ids=(topic_id("gone"),)), context).body
         assert decode_response(MetadataResponse, 12, bytes(4) + body).topics[0].name == name

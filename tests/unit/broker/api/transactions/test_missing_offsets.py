@@ -3,7 +3,7 @@
 import pytest
 
 from broker.api.transactions.missing_offsets import PATIENCE_MS, MissingOffsets
-from broker.requests.responses import OTHER_CLIENTS, ClientSoftware, DeferredResponse, RequestContext
+from broker.requests.responses import ClientSoftware, DeferredResponse, RequestContext
 from cluster.errors import ErrorCode
 from cluster.metadata.topic_names import CONSUMER_OFFSETS
 from cluster.wire.messages.transactions import (
@@ -32,7 +32,7 @@ class Producer:
         self.context = RequestContext(
             3, None, "PLAINTEXT", "producer", close_callbacks={}, software=ClientSoftware(), close=self.close
         )
-        self.context.software.name = software
+        self.context.software.identify(software)
 
     def close(self):
         self.is_closed = True
@@ -64,7 +64,7 @@ def test_the_connection_is_closed_only_if_the_first_offsets_of_a_transaction_are
     assert bool(producer.context.close_callbacks) == (requests[-1] is not END)
 
 
-@pytest.mark.parametrize("software", sorted(OTHER_CLIENTS | {""}))
+@pytest.mark.parametrize("software", ["", "apache-kafka-java", "kafka-python", "kgo", "platformatic-kafka"])
 def test_no_other_client_is_disconnected(software):
     producer = Producer(software)
     producer.send(ANNOUNCE)
