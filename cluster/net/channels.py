@@ -1,23 +1,18 @@
 """A pool of gRPC channels, one for each receiver at each endpoint that the process connects to.
 
 Nodes may restart on different ports, so the pool is bounded: the least recently used idle channel is closed first.
-An unused channel on loopback is closed too, because its pings wake grpcio's threads about 30 times a second. Others
-stay open: a new connection needs a name server that may be down, and round trips that may exceed a call's timeout.
-
-A channel that connects slowly goes on beside a further one, and the first that is ready serves.
+An unused channel is closed too, because its pings wake grpcio's threads about 30 times a second.
 """
 
 import asyncio
 from collections import Counter, OrderedDict
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from typing import Final
 
 import grpc
 import grpc.aio
 
-from cluster.config.addresses import is_loopback
 from cluster.ids import Endpoint
-from cluster.net.connector import CONNECT_S
 from cluster.net.receivers import UNNAMED_S
 
 #: At this many channels, idle ones are closed. Channels in use are never closed.
@@ -25,12 +20,10 @@ CHANNELS_MAX: Final = 32
 #: A failed channel is replaced once it is this old. gRPC would retry by itself, but its backoff for an unresolvable
 #: host name grows to two minutes.
 FAILED_AGE_S: Final = 1.0
-#: A channel on loopback is closed after this long without a call or a stream. Periodic calls come more often.
+#: A channel is closed after this long without a call or a stream. Periodic calls come more often.
 IDLE_S: Final = 5.0
-_SLOW_POLL_S: Final = 0.05
 
 _Key = tuple[Endpoint, str]
-_State = grpc.ChannelConnectivity
 
 
 class Channels:
@@ -45,13 +38,11 @@ class Channels:
         self._pooled: dict[grpc.aio.Channel, tuple[_Key, float]] = {}
         #: The number of active calls and streams of each channel that has any, also if it has left the pool.
         self._uses: Counter[grpc.aio.Channel] = Counter()
-        #: The timer of each pooled channel on loopback that is not in use.
+        #: The timer of each pooled channel that is not in use.
         self._idle_timers: dict[grpc.aio.Channel, asyncio.TimerHandle] = {}
-        #: The keys with a channel that was replaced while it was connecting, and goes on as if it were in use.
-        self._slow: set[_Key] = set()
         #: The pooled channels for `ANY_RECEIVER` that have connected, and so have begun their `UNNAMED_S`.
         self._expiring: set[grpc.aio.Channel] = set()
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._closing: set[asyncio.Task[None]] = set()
         #: Held so that grpcio stays initialized. It shuts down when the last channel of the process is freed.
         self._last_closed: grpc.aio.Channel | None = None
 
@@ -60,12 +51,15 @@ class Channels:
 
     def acquire(self, peer: Endpoint, receiver: str) -> grpc.aio.Channel:
         """Acquire a channel for one call or stream. The caller must call `release` afterwards."""
-        key = peer, receiver
-        if key in self._channels:
-            self._retire_if_stuck(key)
-        if key not in self._channels:
-            self._add(key, self._dial(str(peer)))
-        channel = self._channels[key]
+        key, loop = (peer, receiver), asyncio.get_running_loop()
+        channel = self._channels.get(key)
+        if channel is not None and self._has_failed(channel):
+            self.retire(channel)
+            channel = None
+        if channel is None:
+            self._evict_idle()
+            channel = self._channels[key] = self._dial(str(peer))
+            self._pooled[channel] = key, loop.time()
         self._channels.move_to_end(key)
         self._cancel_idle_timer(channel)
         self._uses[channel] += 1
@@ -74,7 +68,7 @@ class Channels:
     def release(self, channel: grpc.aio.Channel) -> None:
         if channel in self._pooled and channel not in self._expiring:
             (_, receiver), _ = self._pooled[channel]
-            if not receiver and channel.get_state() is _State.READY:
+            if not receiver and channel.get_state() is grpc.ChannelConnectivity.READY:
                 self._expiring.add(channel)
                 asyncio.get_running_loop().call_later(UNNAMED_S, self.retire, channel)
         self._uses[channel] -= 1
@@ -83,9 +77,7 @@ class Channels:
             if channel not in self._pooled:
                 self._close_soon(channel)
                 return
-            (peer, _), _ = self._pooled[channel]
-            if is_loopback(peer.host):
-                self._idle_timers[channel] = asyncio.get_running_loop().call_later(IDLE_S, self.retire, channel)
+            self._idle_timers[channel] = asyncio.get_running_loop().call_later(IDLE_S, self.retire, channel)
 
     def retire(self, channel: grpc.aio.Channel) -> None:
         """Let the next caller resolve the name again, and close `channel` once it is idle."""
@@ -101,46 +93,22 @@ class Channels:
         channels = list(dict.fromkeys((*self._pooled, *self._uses)))
         self._channels.clear()
         self._pooled.clear()
-        self._slow.clear()
         for channel in channels:
             self._cancel_idle_timer(channel)
             await channel.close()
-        await asyncio.gather(*self._tasks)
+        await asyncio.gather(*self._closing)
         self._last_closed = None
 
     def _cancel_idle_timer(self, channel: grpc.aio.Channel) -> None:
         if (timer := self._idle_timers.pop(channel, None)) is not None:
             timer.cancel()
 
-    def _add(self, key: _Key, channel: grpc.aio.Channel) -> None:
-        self._evict_idle()
-        self._channels[key] = channel
-        self._pooled[channel] = key, asyncio.get_running_loop().time()
-
-    def _retire_if_stuck(self, key: _Key) -> None:
-        channel = self._channels[key]
-        age_s, state = asyncio.get_running_loop().time() - self._pooled[channel][1], channel.get_state()
-        if state is _State.TRANSIENT_FAILURE and age_s >= FAILED_AGE_S:
-            self.retire(channel)
-        elif state is _State.CONNECTING and age_s >= CONNECT_S:
-            if key not in self._slow:
-                self._slow.add(key)
-                self._uses[channel] += 1
-                self._run(self._await_slow(key, channel))
-            self.retire(channel)
-
-    async def _await_slow(self, key: _Key, channel: grpc.aio.Channel) -> None:
-        """Put `channel` back if it gets ready before its replacement. gRPC limits its lookup and its handshake."""
-        while key in self._slow and channel.get_state() is _State.CONNECTING:  # noqa: ASYNC110
-            await asyncio.sleep(_SLOW_POLL_S)
-        if key in self._slow and channel.get_state() is _State.READY:
-            if key in self._channels and self._channels[key].get_state() is not _State.READY:
-                self.retire(self._channels[key])
-            if key not in self._channels:
-                self._add(key, channel)
-        if key in self._slow:
-            self._slow.remove(key)
-            self.release(channel)
+    def _has_failed(self, channel: grpc.aio.Channel) -> bool:
+        return (
+            channel not in self._uses
+            and asyncio.get_running_loop().time() - self._pooled[channel][1] >= FAILED_AGE_S
+            and channel.get_state() is grpc.ChannelConnectivity.TRANSIENT_FAILURE
+        )
 
     def _evict_idle(self) -> None:
         for channel in [each for each in self._channels.values() if each not in self._uses]:
@@ -150,9 +118,6 @@ class Channels:
 
     def _close_soon(self, channel: grpc.aio.Channel) -> None:
         self._last_closed = channel
-        self._run(channel.close())
-
-    def _run(self, work: Awaitable[None]) -> None:
-        task = asyncio.ensure_future(work)
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
+        task = asyncio.ensure_future(channel.close())
+        self._closing.add(task)
+        task.add_done_callback(self._closing.discard)

@@ -36,8 +36,14 @@ class Connector:
         lookup.add_done_callback(discard_outcome)
         await asyncio.wait((lookup,), timeout=_SLOW_LOOKUP_S)
         if not lookup.done() and peer.host in self._last_addresses:
-            with suppress(OSError):
-                return await _connect_to_first(self._last_addresses[peer.host], peer.port)
+            early = asyncio.ensure_future(_connect_to_first(self._last_addresses[peer.host], peer.port))
+            try:
+                await asyncio.wait((lookup, early), return_when=asyncio.FIRST_COMPLETED)
+                if early.done():
+                    with suppress(OSError):
+                        return early.result()
+            finally:
+                early.cancel()
         return await _connect_to_first(await lookup, peer.port)
 
     async def _look_up(self, host: str) -> _Addresses:

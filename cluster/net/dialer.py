@@ -9,6 +9,7 @@ import ssl
 from collections.abc import Awaitable, Callable
 from typing import Final, NamedTuple
 
+from cluster.config.addresses import is_loopback
 from cluster.ids import Endpoint
 from cluster.net.connector import Connector
 from cluster.net.http2 import Http2Connection, Http2Stream
@@ -96,7 +97,8 @@ class Dialer:
         (connection, untaken_stream), is_named = attempt.result(), key[1] != ANY_RECEIVER
         if not is_named and last_stream_id >= 0:
             self._forget(key, attempt)
-        if connection.last_stream_id == last_stream_id and (untaken_stream or not connection.has_streams):
+        is_used = connection.has_streams or (connection.can_open_streams and _is_kept(key))
+        if connection.last_stream_id == last_stream_id and (untaken_stream or not is_used):
             self._forget(key, attempt)
             del self._idle_timers[attempt]
             connection.close("it was idle")
@@ -133,6 +135,12 @@ class Dialer:
             if isinstance(error, ConnectionError) and tls is not None:
                 raise OSError("it closed the connection during the TLS handshake") from None
             raise
+
+
+def _is_kept(key: _Key) -> bool:
+    """The connection to another machine's controller stays open, so that commands need no name server."""
+    peer, receiver, _ = key
+    return receiver.startswith("controller-") and not is_loopback(peer.host)
 
 
 def _has_failed(attempt: "asyncio.Task[_Prepared]") -> bool:

@@ -1,7 +1,8 @@
 """A `Net` that runs gRPC on the event loop (`cluster/net/http2.py`), with TLS, SASL and ports shared with clients.
 
-It handles all incoming traffic, outgoing streams for `methods`, and all outgoing traffic that needs credentials. Other
-outgoing traffic uses grpcio. The wire protocol is the same, so a peer may use either.
+It handles all incoming traffic, outgoing streams for `methods`, and all outgoing traffic that needs credentials or
+leaves the machine, because grpcio's own timers cancel slow lookups. Other outgoing traffic uses grpcio. The wire
+protocol is the same, so a peer may use either.
 """
 
 import asyncio
@@ -12,6 +13,7 @@ from functools import partial
 from typing import Any, Final, NamedTuple, TypeVar
 from urllib.parse import quote
 
+from cluster.config.addresses import is_loopback
 from cluster.diagnostics.rate_limited_log import RateLimitedLog
 from cluster.host.clock import SystemClock
 from cluster.ids import Endpoint
@@ -133,14 +135,14 @@ class LoopNet:
         self, peer: Endpoint, method: str, request: bytes, timeout_ms: int, *, receiver: str = ANY_RECEIVER
     ) -> bytes:
         credentials = self._security.credentials(peer)
-        if credentials is None:
+        if credentials is None and is_loopback(peer.host):
             return await self._grpc.call(peer, method, request, timeout_ms, receiver=receiver)
-        work = self._call(_Target(peer, receiver, credentials), method, request)
+        work = self._call(_Target(peer, receiver, credentials or Credentials()), method, request)
         return await _with_timeout(timeout_ms, f"{method} at {peer}", work)
 
     async def open(self, peer: Endpoint, method: str, timeout_ms: int, *, receiver: str = ANY_RECEIVER) -> Stream:
         credentials = self._security.credentials(peer)
-        if credentials is None and method not in self._methods:
+        if credentials is None and is_loopback(peer.host) and method not in self._methods:
             return await self._grpc.open(peer, method, timeout_ms, receiver=receiver)
         target = _Target(peer, receiver, credentials or Credentials())
         work = self._dialer.exclusive(

@@ -21,6 +21,7 @@ from random import Random
 import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from cluster.wire.messages.topics import CreatableTopic, CreateTopicsRequest
 from tests.e2e.harness import read_all, wait_for
 from tests.e2e.processes import roles
 from tests.e2e.raw import Raw, batch
@@ -47,10 +48,11 @@ class SlowCluster:
         ports = [port for n in IDS for port in self.ports(n)]
         public = {port: self.links.relay(port) if way == "handshakes" else port for port in ports}
         hosts = {n: f"node-{n}.test" if way == "lookups" else HOST for n in IDS}
-        voters = ",".join(f"{n}@{hosts[n]}:{public[self.ports(n)[1]]}" for n in IDS)
         stores, protocol = files_of(nodes.directory / "keys", *IDS), "SSL" if tls else "PLAINTEXT"
         for n in IDS:
             (broker, controller), clients = self.ports(n), f"PLAINTEXT://{nodes.client_address(n)}"
+            # A node's own entry must have the port of its listener.
+            voters = ",".join(f"{m}@{hosts[m]}:{controller if m == n else public[self.ports(m)[1]]}" for m in IDS)
             certificates = (
                 f"ssl.keystore.location={key_file(stores[n])}",
                 f"ssl.truststore.location={trust_file(stores[n])}",
@@ -60,8 +62,7 @@ class SlowCluster:
                 n,
                 "broker,controller",
                 f"listeners={clients},NODES://{HOST}:{broker},CONTROLLER://{HOST}:{controller}",
-                f"advertised.listeners={clients},NODES://{hosts[n]}:{public[broker]},"
-                f"CONTROLLER://{hosts[n]}:{public[controller]}",
+                f"advertised.listeners={clients},NODES://{hosts[n]}:{public[broker]}",
                 f"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,NODES:{protocol},CONTROLLER:{protocol}",
                 "inter.broker.listener.name=NODES",
                 f"controller.quorum.voters={voters}",
@@ -178,10 +179,9 @@ def _connect_slowly(nodes, rng, tls, way, lease_s):
     victim = cluster.active_controller()
     rng.choice((nodes.kill, nodes.stop))(victim)
     cluster.wait_for_writes(without=victim)
-    admin = AdminClient({"bootstrap.servers": cluster.bootstrap, "log_level": 0})
-    wait_for(
-        lambda: admin.create_topics([NewTopic(f"t{time.time()}", 1, 2)]).popitem()[1].result() or True, "topic", 90
-    )
+    with Raw(nodes.port + victim % 3 + 1) as raw:
+        topic = CreatableTopic(name="later", num_partitions=1, replication_factor=1)
+        assert not raw.ask(CreateTopicsRequest(topics=[topic], timeout_ms=60_000), 7).topics[0].error_code
     return cluster, victim
 
 

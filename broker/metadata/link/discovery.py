@@ -113,10 +113,20 @@ class ControllerDiscovery:
 
     async def open_stream(self, controller_id: int, method: str) -> Stream:
         """Open a stream that is closed when another controller becomes active. Raises Unavailable."""
-        address, name = self.address_of(controller_id), controller_name(controller_id)
-        stream = await self._context.net.open(address, method, ATTEMPT_MS, receiver=name)
-        self._streams[method] = (controller_id, stream)
-        return stream
+        name = controller_name(controller_id)
+        while True:
+            address, began_ms = self.address_of(controller_id), self._clock.now_ms()
+            try:
+                stream = await self._context.net.open(address, method, ATTEMPT_MS, receiver=name)
+            except Unavailable:
+                # The next attempt continues a slow handshake, while a search looks for a successor.
+                is_slow = 2 * (self._clock.now_ms() - began_ms) >= ATTEMPT_MS
+                if not is_slow or self.controller_id not in (None, controller_id):
+                    raise
+                self.forget(controller_id)
+            else:
+                self._streams[method] = (controller_id, stream)
+                return stream
 
     def close_stream(self, method: str) -> None:
         if method in self._streams:

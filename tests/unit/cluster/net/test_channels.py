@@ -4,7 +4,6 @@ import asyncio
 from unittest.mock import AsyncMock, Mock
 
 import grpc.aio
-import pytest
 
 from cluster.ids import Endpoint
 from cluster.net.channels import IDLE_S, Channels
@@ -54,19 +53,6 @@ def test_a_connection_is_closed_only_after_a_time_without_use():
             assert channels.acquire(at(2), "controller-1") is periodic
         assert [each.close.await_count for each in (held, periodic, unused)] == [0, 0, 1]
         assert channels.acquire(at(3), "controller-1") is not unused
-
-    run(scenario)
-
-
-@pytest.mark.parametrize(
-    ("host", "is_kept"), [("node-1.example", True), ("192.0.2.1", True), ("localhost", False), ("::1", False)]
-)
-def test_an_unused_connection_is_kept_if_a_new_one_needs_a_name_server_or_round_trips(host, is_kept):
-    async def scenario():
-        channels, peer = Channels(lambda _: Mock(close=AsyncMock())), Endpoint(host, 1)
-        channels.release(first := channels.acquire(peer, "controller-1"))
-        await asyncio.sleep(100 * IDLE_S)
-        assert (channels.acquire(peer, "controller-1") is first) == is_kept
 
     run(scenario)
 
