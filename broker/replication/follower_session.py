@@ -119,6 +119,7 @@ class FollowerSession:
     def _request(self, partition: Partition, leader_epoch: int) -> Subscribe:
         """Queue a subscription for the next frame, and return its message."""
         assert partition.key not in self._by_key
+        assert self._next_handle not in self._by_handle, "every subscription has a new handle"
         subscription = _Subscription(self._next_handle, partition, leader_epoch)
         self._next_handle += 1
         self._by_handle[subscription.handle] = subscription

@@ -17,6 +17,7 @@ from broker.replication.full_disks import FullDisks, may_use_reserve
 from broker.replication.isr import (
     NO_STREAMLESS,
     CommittedIsr,
+    PendingExpand,
     Streamless,
     advanced_high_watermark,
     committed_epoch,
@@ -38,6 +39,8 @@ ACKS_LEADER: Final = 1
 #: How long after a change of leader a producer's first batch may still be in flight to the previous leader: the default
 #: request timeout of clients.
 NEW_LEADER_GRACE_MS = 30_000
+#: The controller usually gives a partition back within this time after its preferred replica has caught up.
+PREFERRED_ELECTION_MS: Final = 5000
 
 #: Errors of an ISR change that mean the controller has a newer ISR, which a later image will deliver.
 _ISR_OUTDATED = frozenset(
@@ -90,6 +93,7 @@ class Leadership:
         lease: Lease,
     ) -> None:
         self._lease = lease
+        self._expects_election_until_ms: int | None = None
         self.log = log
         isr = CommittedIsr(isr=tuple(sorted(image.isr)), partition_epoch=image.partition_epoch)
         self.role = LeaderRole(image.leader, image.leader_epoch, log.log_end_offset, isr, {}, deque(), deque())
@@ -170,6 +174,11 @@ class Leadership:
         electable = (*self.role.isr.maximal, *self._image.elr)
         return {broker: each for broker, each in self.role.followers.items() if broker in electable}
 
+    def may_be_replaced(self, now_ms: int) -> bool:
+        """Return whether another replica may lead before this one hears of that."""
+        until_ms = self._expects_election_until_ms
+        return self._lease.is_in_doubt(now_ms) or (until_ms is not None and now_ms < until_ms)
+
     def _is_last_alive(self) -> bool:
         return self._lease.dead_brokers.issuperset(self.successors())
 
@@ -179,8 +188,8 @@ class Leadership:
         was_isolated, role.is_isolated = role.is_isolated, on
         while on and role.waiters:
             role.waiters.popleft().complete(ErrorCode.NOT_LEADER_OR_FOLLOWER)
-        while on and role.lease_waiters and not self._is_last_alive():
-            role.lease_waiters.popleft().complete(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        while on and role.successor_waiters and not self._is_last_alive():
+            role.successor_waiters.popleft().complete(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         if on and not was_isolated:
             self._notify_high_watermark()
 
@@ -274,17 +283,17 @@ class Leadership:
     def wait_for_successors(self, end_offset: int, deadline_ms: int, complete: Callable[[ErrorCode], None]) -> None:
         """Call `complete` once, when no replica that may lead by now lacks the records below `end_offset`.
 
-        This serves acks=1 while the lease is in doubt. The high watermark would not do, as it stands still below
+        This serves acks=1 while `may_be_replaced`. The high watermark would not do, as it stands still below
         min.insync.replicas, and behind a dead follower that no controller removes from the ISR.
         """
         self.mark_active()
-        self.role.lease_waiters.append(ProduceWaiter(end_offset, deadline_ms, complete))
-        self._release_lease_waiters()
+        self.role.successor_waiters.append(ProduceWaiter(end_offset, deadline_ms, complete))
+        self._release_successor_waiters()
 
-    def _release_lease_waiters(self, ruled_out: Container[int] = ()) -> None:
+    def _release_successor_waiters(self, ruled_out: Container[int] = ()) -> None:
         """`ruled_out` are the followers that are known not to lead."""
         offsets = (each.end_offset for broker, each in self.successors().items() if broker not in ruled_out)
-        lowest, waiters = min(offsets, default=self.log.log_end_offset), self.role.lease_waiters
+        lowest, waiters = min(offsets, default=self.log.log_end_offset), self.role.successor_waiters
         while waiters and waiters[0].end_offset <= lowest:
             waiters.popleft().complete(ErrorCode.NONE)
 
@@ -317,9 +326,10 @@ class Leadership:
 
     def on_tick(self, now_ms: int) -> None:
         self._end_grace_period(now_ms)
-        if self.role.lease_waiters:
-            lease = self._lease
-            self._release_lease_waiters(lease.dead_brokers if lease.is_in_doubt(now_ms) else self.role.followers)
+        if self.role.successor_waiters:
+            self._release_successor_waiters(
+                self._lease.dead_brokers if self.may_be_replaced(now_ms) else self.role.followers
+            )
         self.role.on_tick(self.log.log_end_offset, now_ms)
         if self._full_disks.brokers:
             # A follower may have acknowledged its records before the metadata said that its disk is full.
@@ -341,8 +351,8 @@ class Leadership:
             progress.disconnected_since_ms = None
             progress.on_end_offset(end_offset, self.log.log_end_offset, now_ms)
             self._advance_high_watermark()
-            if self.role.lease_waiters:
-                self._release_lease_waiters()
+            if self.role.successor_waiters:
+                self._release_successor_waiters()
 
     def on_follower_disconnected(self, broker_id: int, broker_epoch: int, now_ms: int) -> None:
         """The follower's stream ended."""
@@ -378,6 +388,7 @@ class Leadership:
         new = advanced_high_watermark(self.log.high_watermark, (lowest,), len(role.isr.isr), min_isr)
         if new == self.log.high_watermark:
             return
+        role.assert_replicated(new, min_isr)
         self.log.on_high_watermark(new)
         waiters = role.waiters
         if waiters and waiters[0].end_offset <= new:
@@ -426,7 +437,12 @@ class Leadership:
         `joinable(broker_id, broker_epoch)` says whether a broker's current incarnation may be in an ISR (KIP-841).
         """
         limit_ms = now_ms - self._config.replica_lag_time_max_ms
-        return self.role.decide_isr(self._key, self.log, limit_ms, joinable, broker_epochs, streamless, self.min_isr)
+        proposal = self.role.decide_isr(
+            self._key, self.log, limit_ms, joinable, broker_epochs, streamless, self.min_isr
+        )
+        if isinstance(self.role.isr, PendingExpand) and self.role.isr.joining == self._image.replicas[0]:
+            self._expects_election_until_ms = now_ms + PREFERRED_ELECTION_MS
+        return proposal
 
     def on_isr_response(self, proposal: PartitionAlteration, response: AlteredPartition) -> None:
         """Apply the controller's response to `proposal`, or to an identical earlier proposal.
@@ -436,9 +452,10 @@ class Leadership:
         role = self.role
         if role.proposal != proposal:
             return
+        assert not isinstance(role.isr, CommittedIsr), "an ISR change is pending until its definite response"
         if response.error_code is ErrorCode.NONE and response.leader_epoch == role.leader_epoch:
             self._on_isr_committed(response.isr, response.partition_epoch)
-        elif response.error_code in _ISR_REJECTED and not isinstance(role.isr, CommittedIsr):
+        elif response.error_code in _ISR_REJECTED:
             role.isr = role.isr.committed
             role.proposal = None
             # The rejected follower may have been the only one holding the high watermark back.

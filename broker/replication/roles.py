@@ -109,8 +109,8 @@ class LeaderRole:
     waiters: deque[ProduceWaiter]
     #: Requests with acks=1 under group commit, sorted by `end_offset`.
     disk_waiters: deque[ProduceWaiter]
-    #: Requests with acks=1 that were appended while the broker's lease was in doubt, in the order of their arrival.
-    lease_waiters: deque[ProduceWaiter] = field(default_factory=deque)
+    #: Requests with acks=1 that were appended while another replica may have led, in the order of their arrival.
+    successor_waiters: deque[ProduceWaiter] = field(default_factory=deque)
     confirmations: list[Confirmation] = field(default_factory=list)
     #: The proposal behind a pending `isr`. It is resent until the controller responds.
     proposal: PartitionAlteration | None = None
@@ -128,8 +128,9 @@ class LeaderRole:
     def take_over(self, previous: "LeaderRole") -> None:
         """Take the waiting requests of the same replica's previous epoch."""
         assert previous.leader_epoch < self.leader_epoch
+        assert not self._all_waiters(), "no waiting request is dropped"
         self.waiters, self.disk_waiters = previous.waiters, previous.disk_waiters
-        self.lease_waiters = previous.lease_waiters
+        self.successor_waiters = previous.successor_waiters
         self.grace_until_ms = previous.grace_until_ms
         self.confirmations, previous.confirmations = previous.confirmations, []
         for confirmation in self.confirmations:
@@ -137,7 +138,7 @@ class LeaderRole:
 
     def resign(self) -> None:
         waiters = self._all_waiters()
-        self.waiters, self.disk_waiters, self.lease_waiters, self.confirmations = deque(), deque(), deque(), []
+        self.waiters, self.disk_waiters, self.successor_waiters, self.confirmations = deque(), deque(), deque(), []
         for waiter in waiters:
             waiter.complete(ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
@@ -152,7 +153,7 @@ class LeaderRole:
     # Requests that wait.
 
     def _all_waiters(self) -> tuple[ProduceWaiter | Confirmation, ...]:
-        return (*self.waiters, *self.disk_waiters, *self.lease_waiters, *self.confirmations)
+        return (*self.waiters, *self.disk_waiters, *self.successor_waiters, *self.confirmations)
 
     def check_in_sync(self, min_isr: int) -> None:
         in_sync = len(self.isr.isr) - self.disconnected
@@ -162,6 +163,15 @@ class LeaderRole:
                 ErrorCode.NOT_ENOUGH_REPLICAS,
                 f"the ISR is {list(self.isr.isr)}{disconnected}, and min.insync.replicas is {min_isr}",
             )
+
+    def assert_replicated(self, high_watermark: int, min_isr: int) -> None:
+        """Assert the rules for an advance of the high watermark, without the code that has computed it."""
+        isr = self.isr
+        members = isr.isr
+        assert len(members) >= min_isr, "the high watermark stands still below min.insync.replicas"
+        for broker in (*members, isr.joining) if type(isr) is PendingExpand else members:
+            has_records = broker == self.broker_id or self.followers[broker].end_offset >= high_watermark
+            assert has_records, "the high watermark waits for every replica that may be in the ISR"
 
     def committed_code(self, min_isr: int) -> ErrorCode:
         if len(self.isr.isr) < min_isr:
@@ -251,7 +261,7 @@ class LeaderRole:
         That is so if no request waits, and each follower is either in the ISR and caught up, or outside it and
         disconnected.
         """
-        if self.waiters or self.disk_waiters or self.lease_waiters or self.confirmations or self.hands_over:
+        if self.waiters or self.disk_waiters or self.successor_waiters or self.confirmations or self.hands_over:
             return False
         isr = self.isr
         return isinstance(isr, CommittedIsr) and all(
@@ -281,7 +291,7 @@ class LeaderRole:
             self.confirmations = [waiter for waiter in self.confirmations if waiter.deadline_ms > now_ms]
             self.waiters = deque(waiter for waiter in self.waiters if waiter.deadline_ms > now_ms)
             self.disk_waiters = deque(waiter for waiter in self.disk_waiters if waiter.deadline_ms > now_ms)
-            self.lease_waiters = deque(waiter for waiter in self.lease_waiters if waiter.deadline_ms > now_ms)
+            self.successor_waiters = deque(waiter for waiter in self.successor_waiters if waiter.deadline_ms > now_ms)
             for waiter in expired:
                 waiter.complete(ErrorCode.REQUEST_TIMED_OUT)
 
@@ -301,6 +311,7 @@ class LeaderRole:
         """
         if not isinstance(self.isr, CommittedIsr):
             return self.proposal
+        assert self.proposal is None, "one ISR change is pending at a time"
         committed = self.isr
         pending: PendingExpand | PendingShrink
         joining = self._joining(committed, joinable, log.high_watermark, limit_ms)

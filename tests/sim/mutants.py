@@ -212,10 +212,16 @@ def a_controller_that_lost_its_journal_to_damage_votes_at_once(patch: Patch) -> 
     patch.setattr(Journal, "create", create_as_voter)
 
 
+def _without_the_leaders_own_check(patch: Patch) -> None:
+    """The simulation must notice a wrong high watermark by itself."""
+    patch.setattr(LeaderRole, "assert_replicated", lambda *_arguments: None)
+
+
 def the_high_watermark_waits_for_nobody(patch: Patch) -> None:
     def advanced(_current: int, end_offsets: Iterable[int], _isr_size: int, _min_isr: int) -> int:
         return max(end_offsets)
 
+    _without_the_leaders_own_check(patch)
     patch.setattr("broker.replication.leadership.advanced_high_watermark", advanced)
     patch.setattr(CommittedIsr, "maximal", property(lambda _self: ()))
 
@@ -236,10 +242,12 @@ def the_high_watermark_moves_below_min_isr(patch: Patch) -> None:
     def advanced(current: int, end_offsets: Iterable[int], _isr_size: int, _min_isr: int) -> int:
         return max(current, min(end_offsets))
 
+    _without_the_leaders_own_check(patch)
     patch.setattr("broker.replication.leadership.advanced_high_watermark", advanced)
 
 
 def a_joiner_is_not_waited_for(patch: Patch) -> None:
+    _without_the_leaders_own_check(patch)
     patch.setattr(PendingExpand, "maximal", property(lambda self: self.committed.isr))
 
 

@@ -18,7 +18,7 @@ class PendingProduce(DeferredResponse[ProduceResponse]):
     """A request that is still waiting on some of its partitions.
 
     With acks=all it waits for the records to be committed. With acks=1 on topics with flush.messages=1 it waits for the
-    leader's sync, and while the broker's lease is in doubt for the followers. Transactional batches may also wait for
+    leader's sync, and for the followers while one of them may be the leader. Transactional batches may also wait for
     verification before they are appended.
     """
 
@@ -40,13 +40,14 @@ class PendingProduce(DeferredResponse[ProduceResponse]):
 
     def wait_for(self, partition: Partition, end_offset: int, response: PartitionProduceResponse, clock: Clock) -> None:
         """Wait for the records up to `end_offset`. Raises KafkaError if the wait has already failed."""
+        leadership = partition.leading()
         if self.acks == ACKS_ALL:
-            waits = [partition.leading().wait_for]
+            waits = [leadership.wait_for]
         else:
-            waits = [partition.leading().wait_for_disk] if partition.config.group_commit else []
+            waits = [leadership.wait_for_disk] if partition.config.group_commit else []
             # After a pause, the requests that have queued are served before any timer.
-            if partition.lease.is_in_doubt(clock.now_ms()):
-                waits.append(partition.leading().wait_for_successors)
+            if leadership.may_be_replaced(clock.now_ms()):
+                waits.append(leadership.wait_for_successors)
         for wait in waits:
             self.outstanding += 1
             wait(end_offset, self._deadline_ms, partial(self._on_wait_done, response))

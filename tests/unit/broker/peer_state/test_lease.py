@@ -1,9 +1,11 @@
 """A leader that may have been replaced during its pause holds acks=1 back, but no longer than it must."""
 
+from dataclasses import replace
+
 import pytest
 
 from broker.peer_state.table import TICK_MS
-from broker.replication.leadership import ACKS_ALL
+from broker.replication.leadership import ACKS_ALL, PREFERRED_ELECTION_MS
 from cluster.errors import ErrorCode, KafkaError
 from cluster.timeouts import DEFAULT_TIMEOUTS, ELECTION_MS
 from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
@@ -17,10 +19,10 @@ LEASE_MS = DEFAULT_TIMEOUTS.lease_ms
 class PausedLeader(Leader):
     """The broker has just woken, and no timer has run yet."""
 
-    def __init__(self, directory, pause_ms=LEASE_MS):
-        super().__init__(directory)
+    def __init__(self, directory, pause_ms=LEASE_MS, state=None):
+        super().__init__(directory, state)
         self.peers.image = lambda: image_of(1, 2, 3)
-        self.lease = self.peers.lease = self.partition.lease
+        self.lease = self.peers.lease = self.partition._lease
         self.responded_ms = self.clock.now_ms()
         self.lease.renew(self.responded_ms, self.responded_ms)
         self.clock.advance(pause_ms)
@@ -97,3 +99,14 @@ def test_the_last_node_alive_goes_on_with_acks_1(tmp_path):
         assert outcome() == ErrorCode.NONE
     with pytest.raises(KafkaError):
         leader.partition.leading().append(records("c"), ACKS_ALL, WALL_MS)
+
+
+def test_a_write_waits_while_the_preferred_replica_is_about_to_take_over(tmp_path):
+    leader = PausedLeader(tmp_path, 0, replace(image(1, 4), replicas=(2, 1, 3), isr=(1, 3)))
+    leadership, now_ms = leader.partition.leading(), leader.clock.now_ms()
+    leadership.on_follower_end_offset(2, 102, 1, now_ms)
+    assert leadership.decide_isr(now_ms, lambda *_: True, {})
+    outcome = leader.produce()
+    assert outcome() is None
+    leader.run(PREFERRED_ELECTION_MS, has_controllers=True)
+    assert outcome() == ErrorCode.NONE
