@@ -151,7 +151,7 @@ class BrokerCoordinators:
                     TRANSACTION_STATE: transactions.create,
                     SHARE_GROUP_STATE: share_state.create,
                 },
-                find_replica=replicas.find,
+                find_replica=replicas.update_and_get,
             ),
             CommittedOffsetsApi(groups=self._groups),
             TxnOffsetsApi(groups=self._groups, verification=VerificationQueue(self.txn_verifier, replicas, clock)),

@@ -54,7 +54,7 @@ class FullDisk:
     def on_full(self, error: OSError) -> None:
         """Called when the replicas begin to refuse appends."""
         self._reserve.release()
-        self._replicas.full_disks.spared_bytes = self._reserve.spared_bytes
+        self._replicas.storage.full_disks.spared_bytes = self._reserve.spared_bytes
         log.error(
             "the disk of the log directory is full (%s): appends are refused until compaction or retention frees "
             "space, or you delete a topic or records, shorten a retention or enlarge the disk",

@@ -71,8 +71,7 @@ class LogMaintenance:
         self._logs = logs
         self._replicas = replicas
         self._reserve = reserve
-        #: Whether the disk was full or nearly full at the last tick.
-        self.is_short_of_space = False
+        self._storage = replicas.storage
         self.has_no_inodes = False
         self._flusher = flusher
         logs.catalog.run_by(clock.now_ms)
@@ -98,7 +97,7 @@ class LogMaintenance:
             logs=logs,
             clock=clock,
             properties=properties,
-            is_short_of_space=lambda: self.is_short_of_space,
+            is_short_of_space=lambda: self._storage.is_short_of_space,
         )
 
     def tasks(self) -> Iterator[tuple[str, Coroutine[Any, Any, None]]]:
@@ -236,16 +235,18 @@ class LogMaintenance:
             await self._clock.sleep_ms(TICK_MS)
             try:
                 free_bytes = disk.free_bytes() + self._logs.files.deleted_segments.size_bytes
-                self.is_short_of_space = self._replicas.is_disk_full or is_nearly_full(free_bytes, disk.size_bytes())
+                self._storage.is_short_of_space = self._replicas.is_disk_full or is_nearly_full(
+                    free_bytes, disk.size_bytes()
+                )
                 self.has_no_inodes = lacks_inodes(disk)
                 self._roll_for_space(free_bytes)
-                self.compactor.on_space(free_bytes, is_short=self.is_short_of_space)
+                self.compactor.on_space(free_bytes, is_short=self._storage.is_short_of_space)
             except OSError as error:
                 self._replicas.on_storage_error(error)
             pacer = Pacer(self._clock)
-            if self.is_short_of_space:
+            if self._storage.is_short_of_space:
                 await self._reclaim_space(pacer)
-            full, rolls = self._replicas.full_disks.brokers, 0
+            full, rolls = self._replicas.storage.full_disks.brokers, 0
             for partition in self._replicas.leaders() if full else ():
                 if _has_records_on(partition, full):
                     try:
@@ -281,7 +282,7 @@ class LogMaintenance:
         return rolls
 
     def _roll_for_space(self, free_bytes: int) -> None:
-        is_short, is_full = self.is_short_of_space, self._replicas.is_disk_full
+        is_short, is_full = self._storage.is_short_of_space, self._replicas.is_disk_full
         if self.has_no_inodes or (not is_short and free_bytes > rolling.AMPLE_BYTES):
             return
         logs = (each.log for each in self._replicas.partitions() if each.role is not None and each.tiers.remote is None)
@@ -309,7 +310,7 @@ class LogMaintenance:
             if job is not None:
                 await wait_ignoring_failure(job)
             if not self._replicas.apply_deferred():
-                await self._replicas.has_deferred.wait()
+                await self._replicas.deferred.added.wait()
             await self._clock.sleep_ms(PAUSE_MS)
 
     def _overdue(self) -> list[PartitionLog]:

@@ -19,7 +19,7 @@ RETRY_MS: Final = 1000
 async def retire_moved_logs(replicas: ReplicaManager, copies: ReplicaCopies, clock: Clock) -> None:
     while True:
         await clock.sleep_ms(RETRY_MS)
-        for log in tuple(replicas.moved_logs):
+        for log in tuple(replicas.logs.moved):
             try:
                 await _retire(log, replicas, copies)
             except WouldBlock:
@@ -31,10 +31,10 @@ async def retire_moved_logs(replicas: ReplicaManager, copies: ReplicaCopies, clo
 async def _retire(log: PartitionLog, replicas: ReplicaManager, copies: ReplicaCopies) -> None:
     key = TopicIdPartition(log.topic_id, log.partition.partition)
     if (state := replicas.image.partition(*key)) is None:
-        replicas.retire_moved(log, is_needed=False)
+        replicas.logs.retire_moved(log, is_needed=False)
         return
     leader = await copies.request_history(state.leader, key, is_compacted=False)
-    if leader is None or log not in replicas.moved_logs:
+    if leader is None or log not in replicas.logs.moved:
         return
     lacks_committed, lacks_end = (
         end > log.log_start_offset and not leader.includes(end - 1, log.epochs.epoch_of(end - 1))
@@ -43,4 +43,4 @@ async def _retire(log: PartitionLog, replicas: ReplicaManager, copies: ReplicaCo
     if lacks_end and not lacks_committed:
         # After a crash, the high watermark may be older than acknowledged records.
         delete.prepare_removal(log)
-    replicas.retire_moved(log, is_needed=lacks_committed)
+    replicas.logs.retire_moved(log, is_needed=lacks_committed)

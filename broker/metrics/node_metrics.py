@@ -34,9 +34,13 @@ def replica_metrics(replicas: ReplicaManager) -> Iterator[Metric]:
     yield from _traffic_metrics(replicas.traffic)
     prefix = "kafka_server_replicamanager_"
     yield gauge(f"{prefix}partitioncount", "Replicas on this broker.", len(partitions))
-    yield gauge(f"{prefix}offlinereplicacount", "Replicas that cannot serve requests.", replicas.offline_count)
-    yield counter(f"{prefix}isrshrinks_total", "Times that the ISR of a led partition shrank.", replicas.isr_shrinks)
-    yield counter(f"{prefix}isrexpands_total", "Times that the ISR of a led partition grew.", replicas.isr_expansions)
+    yield gauge(f"{prefix}offlinereplicacount", "Replicas that cannot serve requests.", len(replicas.logs.offline))
+    yield counter(
+        f"{prefix}isrshrinks_total", "Times that the ISR of a led partition shrank.", replicas.role_changes.isr_shrinks
+    )
+    yield counter(
+        f"{prefix}isrexpands_total", "Times that the ISR of a led partition grew.", replicas.role_changes.isr_expansions
+    )
     isolated = sum(partition.is_isolated for partition in partitions)
     yield gauge(
         "blumfeld_isolated_partitions", "Led partitions for which this broker may have been replaced.", isolated

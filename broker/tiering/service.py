@@ -265,7 +265,7 @@ class Tiering:
 
     def _is_needed(self, offsets: OffsetRange, name: str) -> bool:
         """Return whether a reader of this broker may still need the object `name`."""
-        partition = self._replicas.find(offsets.key)
+        partition = self._replicas.update_and_get(offsets.key)
         remote = None if partition is None else partition.tiers.remote
         if remote is None or offsets.next_offset <= remote.start_offset:
             return False

@@ -220,5 +220,7 @@ class StateExport:
         topic = image.topic(name)
         if topic is None:
             return []
-        found = (self._replicas.find(TopicIdPartition(topic.topic_id, n)) for n in range(len(topic.partitions)))
+        found = (
+            self._replicas.update_and_get(TopicIdPartition(topic.topic_id, n)) for n in range(len(topic.partitions))
+        )
         return [each for each in found if each is not None and isinstance(each.role, LeaderRole)]

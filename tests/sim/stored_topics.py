@@ -159,9 +159,10 @@ class StoredTopics:
             lost = [
                 (node, each)
                 for node, broker in self._observer.brokers.items()
-                if broker.server._repair is not None and ledger.partition in files.without_copy
-                for each in broker.server._repair.damaged_ranges()
-                if each.partition == ledger.partition and (each.is_lost or _advises_force(broker.server._repair, each))
+                if broker.server._maintenance is not None and ledger.partition in files.without_copy
+                for each in broker.server._maintenance.repair.damaged_ranges()
+                if each.partition == ledger.partition
+                and (each.is_lost or _advises_force(broker.server._maintenance.repair, each))
             ]
             if lost:
                 node, (_, first, end, _) = client.random.choice(lost)

@@ -34,7 +34,7 @@ async def fill_disks(site, **topic):
     for node, machine in site.world.machines.items():
         medium, machine.disk_trouble_until_s = machine.media["broker"], math.inf
         medium.health.capacity = medium.used_bytes()
-        machine.running["broker"].server._on_storage_error(OSError(errno.ENOSPC, "full"))
+        machine.running["broker"].server._replicas.on_storage_error(OSError(errno.ENOSPC, "full"))
         await site.until(lambda node=node: not site.image.brokers[node].active)
     assert (state(site).isr, state(site).elr) == ((3,), (2,))
 
@@ -103,7 +103,7 @@ def test_writes_that_failed_while_the_disk_was_full_do_not_make_it_count_as_full
         await asyncio.sleep(10)
         machine.media["broker"].health.full = False
         await site.until(lambda: not site.image.brokers[1].is_disk_full)
-        on_full = machine.running["broker"].server._replicas._on_disk_full = Mock()
+        machine.running["broker"].server._replicas.storage.on_full.append(on_full := Mock())
         await asyncio.sleep(10)
         on_full.assert_not_called()
         await application.check()

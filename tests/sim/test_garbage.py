@@ -33,7 +33,7 @@ async def fill_with_other_files(site, machines=None):
     for machine in machines or brokers(site):
         medium = machine.media["broker"]
         medium.health.capacity = medium.used_bytes()
-        machine.running["broker"].server._on_storage_error(OSError(errno.ENOSPC, "full"))
+        machine.running["broker"].server._replicas.on_storage_error(OSError(errno.ENOSPC, "full"))
     await asyncio.sleep(0.1)
 
 
@@ -563,7 +563,7 @@ def test_a_disk_without_inodes_stays_full_and_the_status_says_why(monkeypatch):
         with monkeypatch.context() as patched:
             patched.setattr(SimDisk, "inodes", lambda self: (1, 1000))
             for machine in brokers(site):
-                machine.running["broker"].server._on_storage_error(OSError(errno.ENOSPC, "no inodes"))
+                machine.running["broker"].server._replicas.on_storage_error(OSError(errno.ENOSPC, "no inodes"))
             await asyncio.sleep(5)
             assert all(each.is_disk_full for each in site.image.brokers.values())
             assert any("no inodes left" in each for each in (await check_health(site.admin, 10_000)).warnings())

@@ -253,7 +253,7 @@ def test_a_replica_flushes_until_its_catalog_no_longer_says_so():
         seen = {}
 
         def observe():
-            entry = replicas._logs.catalog.stored.logs.get("t-0")
+            entry = replicas.logs._logs.catalog.stored.logs.get("t-0")
             is_stored = entry is not None and entry.sync_state.is_flushed
             seen[replicas.partition("t", 0).config.group_commit, is_stored] = None
 

@@ -417,8 +417,8 @@ def test_a_disk_without_space_does_not_wait_for_a_segment_to_fill(is_full):
         if is_full:
             for machine in lab.world.machines.values():
                 server = machine.running["broker"].server
-                server._reserve.has_space_to_resume = lambda: False
-                server._on_storage_error(OSError(errno.ENOSPC, "full"))
+                server._process.reserve.has_space_to_resume = lambda: False
+                server._replicas.on_storage_error(OSError(errno.ENOSPC, "full"))
         else:
             limit_disks(lab, 5000)
         await lab.evicted()

@@ -85,6 +85,7 @@ class LogRepair:
         #: Totals since the process started.
         self.repaired_ranges = self.repaired_bytes = 0
         replicas.on_repair_needed = self._note
+        replicas.storage.on_damage.append(self.on_unreadable)
         for each in logs.logs.values():
             self._note(each)
 

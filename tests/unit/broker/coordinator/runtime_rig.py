@@ -53,7 +53,7 @@ class CoordinatorReplicas(Replicas):
         #: The error code with which appends fail, or None if they succeed.
         self.refusal: ErrorCode | None = None
 
-    def find(self, key: TopicIdPartition) -> Partition | None:
+    def update_and_get(self, key: TopicIdPartition) -> Partition | None:
         return next((partition for partition in self.found.values() if partition.key == key), None)
 
     def append_as_coordinator(self, partition, batches, wall_ms):
@@ -86,7 +86,9 @@ class Rig:
         self.created: list[str] = []
         self.txn_verifier = FakeTxnVerifier()
         self.handlers = (
-            CoordinatorsApi(images=self.controller, create={OFFSETS: self._create}, find_replica=self.replicas.find),
+            CoordinatorsApi(
+                images=self.controller, create={OFFSETS: self._create}, find_replica=self.replicas.update_and_get
+            ),
             CommittedOffsetsApi(groups=self.groups),
             TxnOffsetsApi(
                 groups=self.groups, verification=VerificationQueue(self.txn_verifier, self.replicas, self.clock)

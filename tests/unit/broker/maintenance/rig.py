@@ -13,10 +13,12 @@ from broker.log.files import waiting
 from broker.log.log_dir import open_log_dir
 from broker.maintenance.repair.loop import LogRepair
 from broker.maintenance.repair.scrubber import Scrubber
+from broker.replication.applied_metadata import AppliedMetadata
 from broker.replication.flusher import Flusher
 from broker.replication.follower_streams import FollowerStreams
 from broker.replication.group_commit import GroupCommit
 from broker.replication.manager import ReplicaManager
+from broker.replication.storage_health import StorageHealth
 from broker.replication.topic_configs import TopicConfigs
 from cluster.config.properties import BrokerProperties
 from cluster.ids import TopicPartition, Uuid
@@ -90,17 +92,15 @@ class Broker:
             on_storage_error=pytest.fail,
         )
         self.replicas = ReplicaManager(
-            broker_id=self.broker_id,
+            metadata=AppliedMetadata(self.broker_id),
             logs=self.logs,
             configs=configs,
             clock=clock,
             followers=followers,
             group_commit=GroupCommit(self.flusher, clock, pytest.fail),
-            fail_stop=pytest.fail,
-            on_disk_full=pytest.fail,
-            on_damage=lambda error: self.repair.on_unreadable(error),
-            exit_disk_full=pytest.fail,
+            storage=StorageHealth(clock, fail_stop=pytest.fail, exit_disk_full=pytest.fail),
         )
+        self.replicas.storage.on_full.append(pytest.fail)
         self.repair = LogRepair(
             broker_id=self.broker_id,
             logs=self.logs,

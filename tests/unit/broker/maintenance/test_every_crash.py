@@ -153,8 +153,8 @@ def test_a_crash_at_any_disk_call_leaves_a_whole_log(operation, policy, monkeypa
                 for each in restarted:
                     each.start()
                 if operation is delete_and_create:
-                    for each in tuple(restarted[0].replicas.moved_logs):
-                        restarted[0].replicas.retire_moved(each, is_needed=False)
+                    for each in tuple(restarted[0].replicas.logs.moved):
+                        restarted[0].replicas.logs.retire_moved(each, is_needed=False)
                     assert restarted[0].logs.logs == restarted[0].logs.strays == {}
                     restarted[0].kill()
                     continue

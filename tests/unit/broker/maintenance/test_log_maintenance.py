@@ -16,10 +16,12 @@ from broker.maintenance import log_maintenance
 from broker.maintenance.log_maintenance import LogMaintenance
 from broker.maintenance.rolling import LOADING_BYTES_MIN
 from broker.quotas.backpressure import Backpressure
+from broker.replication.applied_metadata import AppliedMetadata
 from broker.replication.flusher import Flusher
 from broker.replication.follower_streams import FollowerStreams
 from broker.replication.group_commit import GroupCommit
 from broker.replication.manager import ReplicaManager
+from broker.replication.storage_health import StorageHealth
 from broker.replication.topic_configs import TopicConfigs
 from cluster.config.properties import BrokerProperties
 from cluster.host.disk import HostDisk, HostFile
@@ -96,7 +98,7 @@ class House:
         self.errors: list[OSError] = []
         self.ends: list[str] = []
         self.replicas = ReplicaManager(
-            broker_id=1,
+            metadata=AppliedMetadata(1),
             logs=self.logs,
             configs=(configs := TopicConfigs(properties, 1)),
             clock=clock,
@@ -111,11 +113,9 @@ class House:
                 on_storage_error=self.errors.append,
             ),
             group_commit=GroupCommit(flusher, clock, self.errors.append),
-            fail_stop=self.ends.append,
-            on_disk_full=self.errors.append,
-            on_damage=lambda error: None,
-            exit_disk_full=lambda reason: None,
+            storage=StorageHealth(clock, fail_stop=self.ends.append, exit_disk_full=lambda reason: None),
         )
+        self.replicas.storage.on_full.append(self.errors.append)
         self.flusher = flusher
         self.keeper = LogMaintenance(
             logs=self.logs,

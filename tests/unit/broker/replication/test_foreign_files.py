@@ -28,8 +28,8 @@ def serve(root, *metadata, write=()):
         replicas, logs, ends = manager(root)
         logs.load(lambda _: LogConfig())
         replicas.on_image(MetadataImage().apply(metadata, 1, 1))
-        for each in tuple(replicas.moved_logs):
-            replicas.retire_moved(each, is_needed=False)
+        for each in tuple(replicas.logs.moved):
+            replicas.logs.retire_moved(each, is_needed=False)
         for value in write:
             replicas.append(replicas.partition(*PARTITION), records(value), 1, WALL_MS)
         found.extend(read_values(each.log) for each in replicas.partitions() if not each.log.damage())

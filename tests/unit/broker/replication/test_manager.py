@@ -9,15 +9,17 @@ from pathlib import Path
 
 import pytest
 
-import broker.replication.manager as manager_module
 from broker.log.config import LogConfig
 from broker.log.log_dir import LogDir, open_log_dir
+from broker.replication import deferred_changes, role_changes
+from broker.replication.applied_metadata import AppliedMetadata
 from broker.replication.flusher import Flusher
 from broker.replication.follower_streams import FollowerStreams
 from broker.replication.group_commit import GroupCommit
 from broker.replication.leadership import ACKS_ALL
 from broker.replication.manager import ReplicaManager
 from broker.replication.roles import LeaderRole
+from broker.replication.storage_health import StorageHealth
 from broker.replication.topic_configs import TopicConfigs
 from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode, KafkaError
@@ -53,7 +55,7 @@ def manager(directory: Path, disk: HostDisk | None = None) -> tuple[ReplicaManag
     logs = open_log_dir(disk, cluster_id="c", node_id=1, new_directory_id=Uuid(b"d" * 16))
     ends: list[str] = []
     replicas = ReplicaManager(
-        broker_id=1,
+        metadata=AppliedMetadata(1),
         logs=logs,
         configs=TopicConfigs(BrokerProperties.of({}), 1),
         clock=clock,
@@ -68,10 +70,7 @@ def manager(directory: Path, disk: HostDisk | None = None) -> tuple[ReplicaManag
             on_storage_error=lambda error: None,
         ),
         group_commit=GroupCommit(flusher, clock, lambda error: None),
-        fail_stop=ends.append,
-        on_disk_full=lambda error: None,
-        on_damage=lambda error: None,
-        exit_disk_full=lambda reason: None,
+        storage=StorageHealth(clock, fail_stop=ends.append, exit_disk_full=lambda reason: None),
     )
     return replicas, logs, ends
 
@@ -340,7 +339,7 @@ def test_idle_logs_keep_no_file_open(tmp_path):
 @pytest.mark.parametrize("excess", [0, 1])
 def test_an_image_with_many_new_replicas_creates_none_of_their_logs_at_once(tmp_path, excess):
     async def scene():
-        count = manager_module.CREATE_BATCH + excess
+        count = deferred_changes.CREATE_BATCH + excess
         replicas, logs, _ = manager(tmp_path)
         topic, partition = created(OLD, 0)
         partitions = [replace(partition, partition=number) for number in range(count)]
@@ -356,8 +355,8 @@ def test_an_image_with_many_new_replicas_creates_none_of_their_logs_at_once(tmp_
 
 def test_thousands_of_role_changes_are_summarized_in_one_log_line(tmp_path, caplog):
     async def scene():
-        count = manager_module.ROLES_LOGGED_MAX + 200
-        caplog.set_level("INFO", manager_module.log.name)
+        count = role_changes.ROLES_LOGGED_MAX + 200
+        caplog.set_level("INFO", role_changes.log.name)
         replicas, logs, _ = manager(tmp_path)
 
         def led_again(count):
@@ -369,10 +368,10 @@ def test_thousands_of_role_changes_are_summarized_in_one_log_line(tmp_path, capl
         replicas.on_image(first)
         while replicas.apply_deferred():
             pass
-        assert len(caplog.messages) == manager_module.ROLES_LOGGED_MAX + 1
+        assert len(caplog.messages) == role_changes.ROLES_LOGGED_MAX + 1
         caplog.clear()
         replicas.on_image(second := first.apply(led_again(count), 2, 1))
-        assert len(caplog.messages) == manager_module.ROLES_LOGGED_MAX + 1
+        assert len(caplog.messages) == role_changes.ROLES_LOGGED_MAX + 1
         assert caplog.messages[-1] == "200 more partitions have a new role"
         caplog.clear()
         replicas.on_image(second.apply(led_again(3), 3, 1))

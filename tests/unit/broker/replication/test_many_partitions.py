@@ -47,7 +47,7 @@ def test_the_logs_of_a_large_topic_are_created_later_or_on_demand(tmp_path: Path
         assert not folders(tmp_path)
         assert isinstance(replicas.partition("t", MANY - 1).role, LeaderRole)
         assert replicas.partition_by_id(TOPIC, MANY - 2).log.topic_id == TOPIC
-        assert replicas.find(TopicIdPartition(TOPIC, MANY - 3)) is not None
+        assert replicas.update_and_get(TopicIdPartition(TOPIC, MANY - 3)) is not None
         assert len(folders(tmp_path)) == 3
         rounds = 1
         while replicas.apply_deferred():
@@ -164,7 +164,7 @@ def test_only_active_leaderships_are_ticked(tmp_path: Path) -> None:
 
 
 def test_most_of_many_leader_changes_are_applied_later_or_on_demand(tmp_path, monkeypatch):
-    monkeypatch.setattr("broker.replication.manager.UPDATE_BATCH", 10)
+    monkeypatch.setattr("broker.replication.deferred_changes.UPDATE_BATCH", 10)
 
     async def scene():
         replicas, logs, ends = manager(tmp_path)
@@ -206,10 +206,10 @@ def test_a_replica_whose_directory_is_that_of_another_topic_stays_offline_and_ha
         replicas.retry_unopened()
         with pytest.raises(KafkaError, match="only in case"):
             replicas.partition("T", 0)
-        assert replicas.offline_count == 1
+        assert len(replicas.logs.offline) == 1
         assert replicas.offline_problem().startswith("cannot create the log of T/0: a file or directory")
         replicas.on_image(image.apply((RemoveTopicRecord(topic_id=other),), 3, 1))
-        assert (replicas.offline_count, ends) == (0, [])
+        assert (len(replicas.logs.offline), ends) == (0, [])
         assert b"kept" in next((tmp_path / "t-0").glob("*.log")).read_bytes()
 
     run(scene)

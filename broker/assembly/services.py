@@ -1,0 +1,133 @@
+"""What serves a broker's requests: the coordinators, tiered storage and the table of APIs."""
+
+from collections.abc import Callable
+
+from broker.api.admin.store_renewals import StoreReader
+from broker.api.assembly import build_apis
+from broker.api.coordinator_setup import BrokerCoordinators
+from broker.api.discovery.redirects import Redirects
+from broker.assembly.maintenance import MaintenanceParts
+from broker.assembly.process import BrokerProcess, Tasks
+from broker.assembly.replication import ReplicationParts
+from broker.maintenance.notices import find_notices
+from broker.maintenance.repair.loop import LogRepair
+from broker.maintenance.setup_notices import SetupNotices
+from broker.metrics.offset_reports import OffsetReports
+from broker.network.listener import Connections
+from broker.replication.isolation import Isolation
+from broker.requests.registry import ApiTable
+from broker.tiering.service import Tiering
+from cluster.net.identity import CertificateExpiry
+
+
+class ServiceParts:
+    def __init__(
+        self,
+        process: BrokerProcess,
+        connections: Connections,
+        replication: ReplicationParts,
+        maintenance: MaintenanceParts,
+        *,
+        read_stores: StoreReader | None,
+        certificate_expiries: Callable[[], list[CertificateExpiry]],
+    ) -> None:
+        config, clock = process.config, process.clock
+        replicas, link, peers, witnesses = (
+            replication.replicas,
+            replication.link,
+            replication.peers,
+            replication.witnesses,
+        )
+        self._replication = replication
+        coordinators = BrokerCoordinators(
+            config=config,
+            topic_configs=process.configs,
+            replicas=replicas,
+            controller=link,
+            net=process.net,
+            clock=clock,
+            rng=process.rng,
+            spawner=process.spawner,
+            table=self._table,
+            access=process.access,
+            unsent_bytes=lambda: connections.unsent_bytes,
+            expiry_wall_ms=witnesses.expiry_wall_ms,
+        )
+        replicas.on_replica_opened.append(coordinators.find_leaderships)
+        replication.on_image += [coordinators.on_image, lambda image: process.client_quotas.follow(image.client_quotas)]
+        coordinator_apis = ApiTable(coordinators.handlers)
+        self.offset_reports = OffsetReports(
+            net=process.net, broker_id=config.node_id, replicas=replicas, coordinator_apis=coordinator_apis
+        )
+        self.tiering = self._build_tiering(process, maintenance.repair, coordinator_apis)
+        self._redirects = Redirects(
+            isolation=Isolation(replicas.leaders, peers),
+            replicas=replicas,
+            heartbeat_overdue_ms=link.heartbeat_overdue_ms,
+            clock=clock,
+        )
+        self._setup = setup = SetupNotices(config.node_id, config.properties)
+        self.apis = build_apis(
+            broker_id=config.node_id,
+            replicas=replicas,
+            controller=link,
+            properties=process.properties,
+            topic_configs=process.configs,
+            log_dir=config.log_dir,
+            disk=process.disk,
+            clock=clock,
+            spawner=process.spawner,
+            unsent_bytes=lambda: connections.unsent_bytes,
+            extra_handlers=coordinators.handlers,
+            redirects=self._redirects,
+            failover=replication.failover,
+            txn_verifier=coordinators.txn_verifier,
+            client_quotas=process.client_quotas,
+            access=process.access,
+            read_stores=read_stores,
+            certificate_expiries=certificate_expiries,
+            is_disk_hung=lambda: process.disk_watchdog.is_hung,
+            repair=maintenance.repair,
+            compact=maintenance.logs.compactor.request,
+            tiering=self.tiering,
+            store_wait_ms=lambda: process.live.integer("remote.fetch.max.wait.ms"),
+            host_clock=clock.host,
+            notices=lambda: find_notices(
+                replicas, witnesses, peers, process.live, setup, has_no_inodes=maintenance.logs.has_no_inodes
+            ),
+        )
+
+    def tasks(self) -> Tasks:
+        polling, link = self._replication.polling, self._replication.link
+        yield "periodic-views", polling.run_periodic_rounds(self._warnings)
+        yield "controller-silence", polling.watch_controllers(link.heartbeat_overdue_ms, self._redirects.check)
+        if self.tiering is not None:
+            yield from self.tiering.tasks()
+
+    def _warnings(self) -> list[str]:
+        return self._replication.witnesses.warnings() + self._setup.for_log(self._replication.link.image)
+
+    def _table(self) -> ApiTable:
+        """The coordinators and tiered storage have handlers in the table, and also send requests through it."""
+        return self.apis
+
+    def _build_tiering(self, process: BrokerProcess, repair: LogRepair, coordinator_apis: ApiTable) -> Tiering | None:
+        if process.bucket is None or process.objects is None:
+            return None
+        return Tiering(
+            broker_id=process.config.node_id,
+            bucket=process.bucket,
+            cache=process.objects,
+            replicas=self._replication.replicas,
+            controller=self._replication.link,
+            damaged_ranges=repair.damaged_ranges,
+            witnesses=self._replication.witnesses,
+            clock=process.clock,
+            rng=process.rng,
+            spawner=process.spawner,
+            properties=process.live,
+            configs=process.configs,
+            net=process.net,
+            apis=self._table,
+            coordinator_apis=coordinator_apis,
+        )
