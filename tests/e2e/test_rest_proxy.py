@@ -285,10 +285,17 @@ def test_a_schema_must_be_one_of_the_topics_subject(proxy):
         ("avro", {"value_schema": '"int"'}),
         ("avro", {"value_schema_id": other_id}),
         ("avro", {"value_schema_id": own_id, "value_schema": '"int"'}),
-        ("jsonschema", {"value_schema_id": own_id}),
     ]:
         assert proxy.post(topic, one, format_name, **fields).json()["error_code"] == 42207, fields
     assert proxy.post(topic, one, "avro", value_schema_id=own_id, value_schema='"long"').status_code == 200
+
+
+def test_a_schema_id_decides_the_encoding_whatever_the_media_type_is(proxy):
+    topic, schema, one = proxy.topic(), 'syntax = "proto3"; message Order { int32 id = 1; }', [{"value": {"id": 7}}]
+    schema_id = proxy.post(topic, one, "protobuf", value_schema=schema).json()["value_schema_id"]
+    assert proxy.post(topic, one, "avro", value_schema_id=schema_id).status_code == 200
+    first, second = proxy.stored(topic, format="binary")
+    assert first["value"] == second["value"]
 
 
 def test_protobuf_fields_have_both_names(proxy):

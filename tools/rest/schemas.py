@@ -27,7 +27,7 @@ class SchemaChoice(NamedTuple):
     """The id of a schema of `subject`, or else a text to register, a version, or the latest version."""
 
     subject: str
-    #: The type that the schema must have. A text needs one.
+    #: The type of `text`. A registered schema has its own type, whatever the request's format is.
     schema_type: str | None = None
     text: str | None = None
     schema_id: int | None = None
@@ -113,9 +113,6 @@ class Schemas:
 def _new_encoder(registry: SchemaRegistry, choice: SchemaChoice) -> SchemaEncoder:
     found = _version_of(registry, choice)
     schema_id, schema_type = choice.schema_id or found.id, found.schema.schema_type
-    if choice.schema_type not in (None, schema_type):
-        message = f"schema {schema_id} has the type {schema_type}, not {choice.schema_type} -> send the schema's format"
-        raise RestError(Code.SERIALIZATION, message)
     try:
         encode = json_encoder(registry, schema_id, read_as=choice.subject, uses_avro_encoding=True)
     except ValueError as error:
