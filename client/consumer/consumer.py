@@ -1,16 +1,19 @@
 """The consumer, which reads manually assigned partitions or those assigned by its group.
 
-This module has the public API: positions, polling, commits and callbacks. Background tasks prefetch records
-(`FetchLoop`) and maintain group membership (`GroupSession`). Rebalance callbacks run inside `poll`, so no record is
-returned while partitions are changing owner.
+This module has the public API: positions, polling, commits and callbacks. `Progress` decides what may be committed.
+Background jobs prefetch records (`FetchLoop`) and maintain group membership (`GroupSession`). A poll starts the
+rebalance callbacks and waits for them, so no record is returned while partitions are changing owner.
 
 Source: KIP-41 (max.poll.records), KIP-62 (max.poll.interval.ms), KIP-79 (offsets for times), KIP-429, KIP-848.
 """
 
 import asyncio
 import re
+import sys
+from collections import deque
 from collections.abc import Callable, Collection, Coroutine, Iterable, Mapping
 from contextlib import suppress
+from functools import partial
 from types import TracebackType
 from typing import Any, Final, Generic, Self, assert_never
 
@@ -29,7 +32,8 @@ from client.config import ConsumerConfig, Setting, consumer_config, merge_settin
 from client.consumer.decoder import RecordDecoder
 from client.consumer.fetch_loop import FetchLoop
 from client.consumer.fetcher import RESET_TARGETS, Fetcher, FetcherSettings
-from client.consumer.pending_commits import PendingCommit, PendingCommits
+from client.consumer.pending_commits import PendingCommit
+from client.consumer.progress import Progress
 from client.consumer.ready_records import ReadyRecords
 from client.consumer.record_reader import ConsumerRecord
 from client.consumer.subscription import (
@@ -41,12 +45,14 @@ from client.consumer.subscription import (
     listener_error,
     maybe_await,
 )
+from client.consumer.workers import Caller, Worker, caller, notes_caller, worker_for
 from client.errors import closed_error, failure, timed_out
 from client.group.classic import ClassicMembership
 from client.group.coordinator import Coordinator
 from client.group.membership import Assigned, Callback, Identity, Lost, Membership, MembershipSettings, Revoked
 from client.group.reconciled import ConsumerProtocolMembership
 from client.group.session import GroupSession
+from client.network.background import Job
 from client.network.client import Cluster
 from client.network.metadata import TopicMetadata
 from client.network.missing_topics import MissingTopics
@@ -58,7 +64,6 @@ from client.offsets import (
     READ_UNCOMMITTED,
     OffsetAndMetadata,
     OffsetAndTimestamp,
-    check_offsets,
     list_offsets,
 )
 from client.serializers import AnyDeserializer, KeyT, ValueT
@@ -100,8 +105,9 @@ class Consumer(Generic[KeyT, ValueT]):
         self._isolation_level = READ_COMMITTED if self._config.isolation_level == "read_committed" else READ_UNCOMMITTED
         self._fetcher = Fetcher(_fetcher_settings(self._config, self._isolation_level))
         self._poll_wakeup = asyncio.Event()
-        # Wake up `poll` so that it can raise an authentication failure.
-        self._cluster.subscribe(self._poll_wakeup.set)
+        self._ready = ReadyRecords(decoder)
+        self._progress = Progress(self._fetcher, self._ready, self._config.max_poll_interval_ms)
+        self._cluster.subscribe(self._on_metadata)
         self._coordinator = Coordinator(self._cluster, self._config.group_id) if self._config.group_id else None
         committed = self._lookup_committed if self._coordinator is not None else None
         self._fetch_loop = FetchLoop(
@@ -109,17 +115,20 @@ class Consumer(Generic[KeyT, ValueT]):
         )
         self._session: GroupSession | None = None
         self._listener = RebalanceListener()
-        #: Serializes the application's callbacks, even if several tasks poll.
-        self._callback_lock = asyncio.Lock()
+        #: The rebalance callback whose outcome no call has reported yet. It may outlast the poll that has started it.
+        self._callback: asyncio.Task[None] | None = None
         self._listening_task: asyncio.Task[Any] | None = None
-        #: Whether a cancelled poll waits for its rebalance callback. The change takes effect even if that is cut short.
+        #: If not, a cancelled poll cancels its rebalance callback, which the next poll then runs again.
         self._finishes_callbacks = True
-        self._commits = PendingCommits()
-        self._commit_tasks: set[asyncio.Task[None]] = set()
-        self._auto_commit_task: asyncio.Task[None] | None = None
+        #: Held by the call that runs or awaits the callbacks.
+        self._callback_lock = asyncio.Lock()
+        self._commit_jobs: deque[Job] = deque()
+        self._auto_commit: Job | None = None
+        #: The loop of the last poll.
+        self._loop: asyncio.AbstractEventLoop | None = None
         self._next_auto_commit_ms = 0
+        #: From this time on, iteration must call `_fill` though records are ready: to stay a member, and to commit.
         self._poll_due_ms = 0
-        self._ready = ReadyRecords(decoder)
         self._missing_topics = MissingTopics(self._cluster)
         self._wakeup_requested = False
         self._is_stopped = False
@@ -132,21 +141,21 @@ class Consumer(Generic[KeyT, ValueT]):
     async def __aexit__(
         self, exc_type: type[BaseException] | None, exc: BaseException | None, traceback: TracebackType | None
     ) -> None:
-        self._on_block_left(exc)
+        if exc is not None:
+            self._progress.on_failure()
         await self.close()
 
-    def _on_block_left(self, error: BaseException | None) -> None:
-        """Keep `close` from committing records whose processing may have failed, which GeneratorExit includes."""
-        if error is not None:
-            self._ready.put_back()
-
+    @notes_caller
     async def close(self, *, timeout_ms: int = 30_000) -> None:
         """Commit (with enable.auto.commit), call the listener and leave the group, all within `timeout_ms`.
 
         A failed commit is logged but not raised, because the caller can no longer retry it. A second call waits for the
-        first. The commit includes the last records returned, also if their processing has failed: prefer a `with`
-        block to `close` in `finally`.
+        first. The commit includes the last records returned, unless the caller is handling an exception, or the task
+        that took them was cancelled, has failed or is still at work.
         """
+        await self._close(caller(), timeout_ms)
+
+    async def _close(self, closer: Caller, timeout_ms: int) -> None:
         if self._closed:
             if self._listening_task is not asyncio.current_task():
                 with suppress(TimeoutError):
@@ -154,20 +163,18 @@ class Consumer(Generic[KeyT, ValueT]):
             return
         self._check_not_in_listener("close")
         deadline = self._cluster.deadline(timeout_ms)
-        self._closed = True
+        self._closed = self._is_stopped = True
+        self._progress.on_end(closer)
         self._poll_wakeup.set()
         self._missing_topics.watch(())
         try:
             if self._session is not None:
                 await self._leave_group(self._session, deadline)
             elif self._is_auto_commit_enabled:
-                await self._commit_ignoring_errors(self._commits.add(self._consumed()), deadline)
+                await self._commit_ignoring_errors(self._progress.commit_handled(), deadline)
             await self._wait_for_commits(deadline)
         finally:
             try:
-                if self._session is not None:
-                    await self._session.stop()
-                await self._fetch_loop.stop()
                 await self._cluster.close()
             finally:
                 self._close_ended.set()
@@ -204,8 +211,7 @@ class Consumer(Generic[KeyT, ValueT]):
         self._check_open()
         if self._session is not None:
             raise ValueError("assign cannot be used while the consumer has a subscription: call unsubscribe first")
-        self._fetcher.assign(check_partitions("partitions", partitions), from_committed=self._coordinator is not None)
-        self._ready.discard(lambda partition: partition not in self._fetcher.assignment)
+        self._set_assignment(check_partitions("partitions", partitions))
         topics = {partition.topic for partition in self._fetcher.assignment}
         self._cluster.track(topics)
         self._missing_topics.watch(topics)
@@ -248,10 +254,15 @@ class Consumer(Generic[KeyT, ValueT]):
         else:
             self._session.subscribe(topics)
 
+    @notes_caller
     async def unsubscribe(self, *, timeout_ms: int | None = None) -> None:
         """Leave the group and clear the assignment, including a manual one."""
+        await self._unsubscribe(caller(), timeout_ms)
+
+    async def _unsubscribe(self, leaver: Caller, timeout_ms: int | None) -> None:
         self._check_not_in_listener("unsubscribe")
         deadline = self._cluster.deadline(timeout_ms)
+        self._progress.on_end(leaver)
         try:
             if self._session is not None:
                 # The session stays until then, because the last commits need the member's identity.
@@ -317,6 +328,7 @@ class Consumer(Generic[KeyT, ValueT]):
         """Return the offset of the next record to be returned, looking it up if necessary. Raises KafkaError."""
         deadline = self._cluster.deadline(timeout_ms)
         while (offset := self._position(partition)) is None:
+            self._cluster.background.check()
             self._poll_wakeup.clear()
             if not await self._wait(deadline):
                 subject = f"{partition.topic}/{partition.partition}"
@@ -334,6 +346,7 @@ class Consumer(Generic[KeyT, ValueT]):
 
     # Records.
 
+    @notes_caller
     async def poll(self, timeout_ms: int = 0, *, max_records: int | None = None) -> list[ConsumerRecord[KeyT, ValueT]]:
         """Return up to max.poll.records records, ordered per partition, or none if `timeout_ms` expires.
 
@@ -342,82 +355,104 @@ class Consumer(Generic[KeyT, ValueT]):
         the application seeks or unassigns it. Raises AuthenticationError for each failed authentication, and
         DeserializationError until the application calls `skip` or seeks.
         """
-        return self._ready.take(await self._fill(timeout_ms, max_records))
+        return self._ready.take(await self._fill_for(worker_for(caller()), timeout_ms, max_records))
+
+    async def _fill_for(self, worker: Worker, timeout_ms: int | None, max_records: int | None) -> int:
+        """`_fill` for a task, which shares the loop with the background jobs and maybe with other workers."""
+        self._check_open()
+        self._check_not_in_listener("poll")
+        self._loop = asyncio.get_running_loop()
+        self._progress.on_request(worker, self._clock.now_ms())
+        await self._cluster.background.let_run()
+        records_max = await self._fill(timeout_ms, max_records)
+        self._progress.on_request(worker, self._clock.now_ms())
+        return records_max
 
     async def _fill(self, timeout_ms: int | None, max_records: int | None) -> int:
         """Do all that `poll` does, but leave the records in `_ready`. Return how many of them may be taken."""
-        self._check_open()
-        self._check_not_in_listener("poll")
         records_max = check_integer("max_records", max_records or self._config.max_poll_records, 1)
         deadline = self._cluster.deadline(timeout_ms)
-        self._ready.in_hand = ()
         if self._session is not None:
             self._session.begin_poll()
         try:
-            while not self._closed:
+            while True:
                 self._poll_wakeup.clear()
-                await self._run_pending_work()
+                if not self._closed:
+                    await self._run_pending_work()
+                if self._closed:
+                    return 0
                 if not self._ready.records:
-                    self._ready.records.extend(self._fetcher.take(records_max))
+                    self._progress.load(records_max)
                     # Taking records may have freed buffer space for prefetching.
                     self._fetch_loop.wake()
                 if self._ready.records or deadline.remaining_ms() == 0 or self._wakeup_requested:
                     self._wakeup_requested = False
+                    interval_ms = min(_ITERATION_POLL_MS, self._config.max_poll_interval_ms // 100)
+                    self._poll_due_ms = self._clock.now_ms() + interval_ms
                     return records_max
                 await self._wait(deadline)
-            return 0
         finally:
-            self._poll_due_ms = self._clock.now_ms() + min(_ITERATION_POLL_MS, self._config.max_poll_interval_ms // 100)
             if self._session is not None:
                 self._session.end_poll()
 
-    def _is_poll_due(self) -> bool:
-        """Return whether iteration must call `_fill` though records are ready: to stay a member, and to commit."""
-        return self._clock.now_ms() >= self._poll_due_ms
-
+    @notes_caller
     async def getmany(
         self, timeout_ms: int = 0, *, max_records: int | None = None
     ) -> dict[TopicPartition, list[ConsumerRecord[KeyT, ValueT]]]:
         """Like `poll`, but return the records grouped by partition."""
-        return group_by_partition(await self.poll(timeout_ms, max_records=max_records))
+        return group_by_partition(self._ready.take(await self._fill_for(worker_for(caller()), timeout_ms, max_records)))
 
     def __aiter__(self) -> Self:
         return self
 
-    async def __anext__(self) -> ConsumerRecord[KeyT, ValueT]:
+    def __anext__(self) -> Coroutine[Any, Any, ConsumerRecord[KeyT, ValueT]]:
         """Return the next record, waiting until there is one or the consumer is stopped or closed."""
-        if self._is_poll_due() and not self._closed and not self._is_stopped:
-            await self._fill(None, None)
-            # Heartbeats and commits need the loop, also if the program never waits.
-            await asyncio.sleep(0)
-        while not self._closed and not self._is_stopped:
-            if (record := self._ready.take_one()) is not None:
+        # `notes_caller` would cost more than the record.
+        try:
+            return self._next(asyncio.current_task(self._loop))
+        except RuntimeError:
+            return self._next(None)
+
+    async def _next(self, task: "asyncio.Task[Any] | None") -> ConsumerRecord[KeyT, ValueT]:
+        if (
+            task is self._progress.worker.task
+            and self._clock.now_ms() < self._poll_due_ms
+            and not self._is_stopped
+            and (record := self._ready.take_one()) is not None
+        ):
+            return record
+        worker = worker_for(Caller(task, id(sys.exception())))
+        self._progress.on_request(worker, self._clock.now_ms())
+        while not self._is_stopped:
+            await self._fill_for(worker, None, None)
+            if not self._is_stopped and (record := self._ready.take_one()) is not None:
                 return record
-            await self._fill(None, None)
         raise StopAsyncIteration
 
     # Committed offsets.
 
+    @notes_caller
     async def commit(self, offsets: Offsets | None = None, *, timeout_ms: int | None = None) -> None:
         """Commit the offsets of the next records to read (default: the result of `consumed`).
 
         Raises KafkaError, for example if the partitions were reassigned. Their new owner then reads the records again.
         """
         deadline = self._cluster.deadline(timeout_ms)
-        await self._commit(self._commits.add(self._to_commit(offsets)), deadline)
+        await self._commit(self._to_commit(offsets, caller()), deadline)
 
     def consumed(self) -> dict[TopicPartition, OffsetAndMetadata]:
         """Return the offset after the last returned record of each partition, which `commit` commits by default.
 
         Pass the result to `producer.send_offsets` to commit it in a transaction.
         """
-        return self._consumed()
+        self._progress.review(self._clock.now_ms())
+        return self._progress.returned()
 
     def commit_async(self, offsets: Offsets | None = None, callback: CommitCallback | None = None) -> None:
         """Run `commit` in the background. The outcome is reported to `callback`. Without one, a failure is logged."""
         check_callback("callback", callback)
-        requested = self._to_commit(offsets)
-        pending = self._commits.add(requested)
+        pending = self._to_commit(offsets, Caller(asyncio.current_task(), id(None)))
+        requested = pending.offsets()
 
         async def commit() -> None:
             error: KafkaError | None = None
@@ -426,11 +461,11 @@ class Consumer(Generic[KeyT, ValueT]):
             except KafkaError as commit_error:
                 error = commit_error
             if callback is not None:
-                callback(requested, error)
+                asyncio.get_running_loop().call_soon(callback, requested, error)
             elif error is not None:
                 self._log_failed_commit(error)
 
-        self._spawn(commit())
+        self._start_commit(commit)
 
     async def committed(
         self, partitions: Collection[TopicPartition], *, timeout_ms: int | None = None
@@ -519,31 +554,50 @@ class Consumer(Generic[KeyT, ValueT]):
     async def _run_pending_work(self) -> None:
         """Raise errors from background tasks, run pending rebalance callbacks, and auto-commit if due."""
         session = self._session
-        for crash in (self._fetch_loop.background_error, session.background_error if session is not None else None):
-            if crash is not None:
-                raise crash
+        self._cluster.background.check()
         auth_error = self._cluster.take_auth_error()
         if auth_error is not None:
             raise auth_error
         if session is not None:
             async with self._callback_lock:
-                while (callback := session.membership.next_callback()) is not None:
-                    work = self._run_callback(session, callback)
-                    await (_finish(work) if self._finishes_callbacks else work)
+                await self._await_callback()
+                while (
+                    self._session is session and not self._closed and (callback := session.membership.next_callback())
+                ):
+                    self._poll_due_ms = 0
+                    task = asyncio.create_task(self._run_callback(session, callback), name="rebalance callback")
+                    self._callback = self._cluster.background.own(task)
+                    await self._await_callback()
             if session.membership.error is not None:
                 raise session.membership.error
         now_ms = self._clock.now_ms()
+        self._progress.review(now_ms)
         if self._is_auto_commit_enabled and now_ms >= self._next_auto_commit_ms:
             self._next_auto_commit_ms = now_ms + self._config.auto_commit_interval_ms
-            if self._auto_commit_task is None or self._auto_commit_task.done():
-                consumed = self._consumed()
-                if consumed:
-                    deadline = self._cluster.deadline(self._config.request_timeout_ms)
-                    pending = self._commits.add(consumed)
-                    self._auto_commit_task = self._spawn(self._commit_ignoring_errors(pending, deadline))
+            if self._auto_commit is None or self._auto_commit.has_ended:
+                deadline = self._cluster.deadline(self._config.request_timeout_ms)
+                self._auto_commit = self._start_commit(
+                    partial(self._commit_ignoring_errors, self._progress.commit_handled(), deadline)
+                )
+
+    async def _await_callback(self) -> None:
+        """Raise the exception of the last callback. A first cancellation waits for its end, and later ones do not."""
+        if (task := self._callback) is None:
+            return
+        try:
+            await asyncio.wait([task])
+        except asyncio.CancelledError:
+            if not self._finishes_callbacks:
+                task.cancel()
+            await asyncio.wait([task])
+            raise
+        self._callback = None
+        if not (task.cancelled() and task.cancelling()):
+            task.result()
 
     async def _run_callback(self, session: GroupSession, callback: Callback) -> None:
-        partitions = sorted(callback.partitions)
+        """The change takes effect also if the listener raises. A callback that is cancelled stays pending."""
+        partitions, is_cancelled = sorted(callback.partitions), False
         try:
             match callback:
                 case Assigned():
@@ -552,7 +606,7 @@ class Consumer(Generic[KeyT, ValueT]):
                 case Revoked():
                     if self._is_auto_commit_enabled:
                         deadline = self._cluster.deadline(self._config.request_timeout_ms)
-                        await self._commit_ignoring_errors(self._commits.add(self._consumed()), deadline)
+                        await self._commit_ignoring_errors(self._progress.commit_handled(), deadline)
                     await self._call_listener(self._listener.on_partitions_revoked, partitions)
                 case Lost():
                     self._cluster.problems.warn(
@@ -565,10 +619,14 @@ class Consumer(Generic[KeyT, ValueT]):
                     await self._call_listener(self._listener.on_partitions_lost, partitions)
                 case _:
                     assert_never(callback)
+        except asyncio.CancelledError:
+            is_cancelled = (task := asyncio.current_task()) is not None and task.cancelling() > 0
+            raise
         finally:
-            if not isinstance(callback, Assigned):
-                self._set_assignment(self._fetcher.assignment - callback.partitions)
-            session.on_callback_done(callback)
+            if not is_cancelled:
+                session.on_callback_done(callback)
+            if self._session is session:
+                self._set_assignment(session.membership.owned)
 
     async def _call_listener(self, method: ListenerMethod, partitions: list[TopicPartition]) -> None:
         self._listening_task = asyncio.current_task()
@@ -578,29 +636,41 @@ class Consumer(Generic[KeyT, ValueT]):
             self._listening_task = None
 
     def _set_assignment(self, partitions: Collection[TopicPartition]) -> None:
-        self._fetcher.assign(partitions, from_committed=True)
-        self._ready.discard(lambda partition: partition not in partitions)
+        self._progress.assign(partitions, from_committed=self._coordinator is not None)
+        self._progress.on_topics(self._cluster.metadata.topics)
         self._fetch_loop.wake()
+
+    def _on_metadata(self) -> None:
+        self._progress.on_topics(self._cluster.metadata.topics)
+        # A waiting poll raises the failure of an authentication or a background job.
+        self._poll_wakeup.set()
 
     async def _leave_group(self, session: GroupSession, deadline: Deadline) -> None:
         """Auto-commit, call the listener, wait for the commits in the background, and leave the group."""
         try:
             async with self._callback_lock:
+                if self._callback is not None:
+                    await asyncio.wait([self._callback], timeout=deadline.remaining_ms() / 1000)
+                    self._callback.cancel()
+                    await self._await_callback()
                 owned = session.membership.owned
                 await session.stop()
                 if self._is_auto_commit_enabled:
-                    await self._commit_ignoring_errors(self._commits.add(self._consumed()), deadline)
+                    await self._commit_ignoring_errors(self._progress.commit_handled(), deadline)
                 if owned:
                     is_lost = isinstance(session.membership.next_callback(), Lost)
                     callback = self._listener.on_partitions_lost if is_lost else self._listener.on_partitions_revoked
                     await self._call_listener(callback, sorted(owned))
             await self._wait_for_commits(deadline)
         finally:
+            await session.stop()
             await session.leave(deadline)
 
     async def _wait_for_commits(self, deadline: Deadline) -> None:
-        if self._commit_tasks:
-            await asyncio.wait(self._commit_tasks, timeout=deadline.remaining_ms() / 1000)
+        with suppress(TimeoutError):
+            async with asyncio.timeout(deadline.remaining_ms() / 1000):
+                for job in list(self._commit_jobs):
+                    await job.wait()
 
     @property
     def _is_auto_commit_enabled(self) -> bool:
@@ -611,33 +681,21 @@ class Consumer(Generic[KeyT, ValueT]):
             raise failure(ErrorCode.INVALID_GROUP_ID, "commit", "this consumer has no group.id")
         return self._coordinator
 
-    def _consumed(self) -> dict[TopicPartition, OffsetAndMetadata]:
-        """Return the offset after the last returned record, for each partition whose position is known."""
-        consumed = {}
-        for partition in self._fetcher.assignment:
-            try:
-                position = self._fetcher.position(partition)
-            except KafkaError:
-                continue
-            if position is not None:
-                consumed[partition] = OffsetAndMetadata(position, "", self._fetcher.last_epoch(partition))
-        return consumed | {
-            partition: OffsetAndMetadata(offset) for partition, offset in self._ready.next_offsets().items()
-        }
-
-    def _to_commit(self, offsets: Offsets | None) -> dict[TopicPartition, OffsetAndMetadata]:
+    def _to_commit(self, offsets: Offsets | None, committer: Caller) -> PendingCommit:
         if offsets is not None:
-            return check_offsets("offsets", offsets)
-        self._ready.in_hand = ()
-        return self._consumed()
+            return self._progress.commit_named(offsets, self._progress.read_topic_ids)
+        self._progress.on_commit(committer, self._clock.now_ms())
+        return self._progress.commit_handled()
 
-    async def _commit(self, offsets: PendingCommit, deadline: Deadline) -> None:
+    async def _commit(self, commit: PendingCommit, deadline: Deadline) -> None:
         coordinator = self._require_coordinator()
         session = self._session
         if session is None:
-            await coordinator.commit(lambda: self.group_metadata, offsets, deadline)
+            await coordinator.commit(lambda: self.group_metadata, commit.offsets, deadline, topic_id=commit.topic_id)
         else:
-            await coordinator.commit(session.committer, offsets, deadline, session.on_commit_rejected)
+            await coordinator.commit(
+                session.committer, commit.offsets, deadline, session.on_commit_rejected, commit.topic_id
+            )
 
     async def _commit_ignoring_errors(self, offsets: PendingCommit, deadline: Deadline) -> None:
         """Commit, and only log an error."""
@@ -667,11 +725,11 @@ class Consumer(Generic[KeyT, ValueT]):
 
     # Helpers.
 
-    def _spawn(self, work: Coroutine[Any, Any, None]) -> "asyncio.Task[None]":
-        task = asyncio.get_running_loop().create_task(work, name="consumer commit")
-        self._commit_tasks.add(task)
-        task.add_done_callback(self._commit_tasks.discard)
-        return task
+    def _start_commit(self, commit: Callable[[], Coroutine[Any, Any, None]]) -> Job:
+        while self._commit_jobs and self._commit_jobs[0].has_ended:
+            self._commit_jobs.popleft()
+        self._commit_jobs.append(self._cluster.background.start(commit, "consumer commit"))
+        return self._commit_jobs[-1]
 
     async def _wait(self, deadline: Deadline) -> bool:
         """Wait until there may be something new to return. Return False if the deadline passes first."""
@@ -718,8 +776,7 @@ class Consumer(Generic[KeyT, ValueT]):
 
     def _on_positions_changed(self, *partitions: TopicPartition) -> None:
         """Wake up the fetch loop and `poll`, and discard the ready records of `partitions`."""
-        if partitions:
-            self._ready.discard(frozenset(partitions).__contains__)
+        self._progress.on_moved(partitions)
         self._fetch_loop.wake()
         self._poll_wakeup.set()
 
@@ -731,17 +788,6 @@ def group_by_partition(
     for record in records:
         by_partition.setdefault(TopicPartition(record.topic, record.partition), []).append(record)
     return by_partition
-
-
-async def _finish(work: Coroutine[Any, Any, None]) -> None:
-    """Run `work`. A first cancellation is raised only after its end, and a second one cancels it."""
-    task = asyncio.create_task(work, name="rebalance callback")
-    try:
-        await asyncio.wait([task])
-    except asyncio.CancelledError:
-        await task
-        raise
-    task.result()
 
 
 def _fetcher_settings(config: ConsumerConfig, isolation_level: int) -> FetcherSettings:

@@ -8,9 +8,9 @@ Source: KIP-320 (truncation), KIP-392 (nearest replica), KIP-951 (leader hints).
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Collection, Coroutine, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from functools import partial
-from typing import Any, Final
+from typing import Final
 
 from client.config import ConsumerConfig
 from client.consumer.fetch_session import FetchSession
@@ -22,6 +22,7 @@ from client.offsets import BY_DURATION, OffsetAndMetadata, list_offsets
 from cluster.errors import ErrorCode, KafkaError
 from cluster.former_names import add_former_names
 from cluster.ids import TopicPartition, Uuid
+from cluster.tasks.wakeup import Wakeup
 from cluster.wire.messages.fetch import FetchResponse
 
 #: After a broker has sent no records for this long, the consumer checks with another broker that it still leads. A
@@ -52,61 +53,42 @@ class FetchLoop:
         self._committed = committed
         self._on_arrival = on_arrival
         self._nodes_in_flight: set[int] = set()
-        self._connecting: dict[int, asyncio.Task[None]] = {}
+        self._connecting: set[int] = set()
         self._not_before_ms: dict[int, int] = {}
         #: Since when each broker has sent no records, or when its leadership was last checked.
         self._silent_since_ms: dict[int, int] = {}
-        self._lookup_tasks: set[asyncio.Task[None]] = set()
         self._sessions: defaultdict[int, FetchSession] = defaultdict(FetchSession)
-        self._wake = asyncio.Event()
-        self._task: asyncio.Task[None] | None = None
-        #: An unexpected exception from a background task, which `poll` raises.
-        self.background_error: BaseException | None = None
+        self._wake = Wakeup()
+        self._job = cluster.background.job(self._run, "consumer fetcher")
         cluster.subscribe(self.wake)
+
+    @property
+    def background_error(self) -> Exception | None:
+        return self._cluster.background.failure
 
     def start(self) -> None:
         """Start fetching the assigned partitions. Idempotent."""
-        if self._task is None:
-            self._cluster.start_refresher()
-            self._task = asyncio.get_running_loop().create_task(self._run(), name="consumer fetcher")
-            self._task.add_done_callback(self._on_done)
+        self._cluster.start_refresher()
+        self._job.start()
 
     def wake(self) -> None:
         """Wake the loop after the assignment, a position or the free buffer space has changed."""
         self._wake.set()
 
-    async def stop(self) -> None:
-        """Cancel all background tasks. Idempotent."""
-        tasks: list[asyncio.Task[Any]] = [*self._connecting.values(), *self._lookup_tasks]
-        if self._task is not None:
-            tasks.append(self._task)
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
-
     async def _run(self) -> None:
         while True:
-            self._wake.clear()
             now_ms = self._clock.now_ms()
             uninitialized = self._fetcher.committed_lookups_due(now_ms)
             if uninitialized:
-                self._start_lookup(self._look_up_committed(uninitialized))
+                self._cluster.background.start(partial(self._look_up_committed, uninitialized), "consumer offsets")
             resets = self._fetcher.resets_due(now_ms)
             if resets:
-                self._start_lookup(self._look_up_offsets(resets))
+                self._cluster.background.start(partial(self._look_up_offsets, resets), "consumer offsets")
             self._fetch_ready(now_ms)
-            event_ms = self._fetcher.next_event_ms(now_ms)
-            try:
-                async with asyncio.timeout(None if event_ms is None else max(0, event_ms - now_ms) / 1000):
-                    await self._wake.wait()
-            except TimeoutError:
-                pass
-
-    def _on_done(self, task: "asyncio.Task[None]") -> None:
-        self._lookup_tasks.discard(task)
-        if not task.cancelled() and task.exception() is not None:
-            self.background_error = task.exception()
-            self._on_arrival()
+            if (event_ms := self._fetcher.next_event_ms(now_ms)) is None:
+                await self._wake.wait()
+            else:
+                await self._wake.wait_at_most(self._clock, event_ms - now_ms)
 
     # Fetches.
 
@@ -119,10 +101,6 @@ class FetchLoop:
                 self._cluster.request_refresh()
                 continue
             topic_id = metadata.topics[partition.topic].topic_id
-            if self._fetcher.reset_if_recreated(partition, topic_id):
-                self._wake.set()
-                self._on_arrival()
-                continue
             node_id = replica if replica in metadata.brokers and replica is not None else leader.node_id
             by_node.setdefault(node_id, {})[partition] = (leader, topic_id)
         for node_id, partitions in by_node.items():
@@ -184,9 +162,8 @@ class FetchLoop:
     def _start_connecting(self, node_id: int, now_ms: int) -> None:
         if node_id in self._connecting or now_ms < self._not_before_ms.get(node_id, 0):
             return
-        task = asyncio.get_running_loop().create_task(self._connect(node_id), name=f"consumer to broker {node_id}")
-        task.add_done_callback(self._on_done)
-        self._connecting[node_id] = task
+        self._connecting.add(node_id)
+        self._cluster.background.start(partial(self._connect, node_id), f"consumer to broker {node_id}")
 
     async def _connect(self, node_id: int) -> None:
         try:
@@ -197,16 +174,10 @@ class FetchLoop:
             delay_ms = self._cluster.backoff().next_ms()
             self._not_before_ms[node_id] = self._clock.now_ms() + round(delay_ms)
             self._clock.call_later_ms(delay_ms + 1, self.wake)
-        finally:
-            self._connecting.pop(node_id, None)
-            self._wake.set()
+        self._connecting.remove(node_id)
+        self._wake.set()
 
     # Positions.
-
-    def _start_lookup(self, work: Coroutine[Any, Any, None]) -> None:
-        task = asyncio.get_running_loop().create_task(work, name="consumer offsets")
-        self._lookup_tasks.add(task)
-        task.add_done_callback(self._on_done)
 
     async def _look_up_committed(self, partitions: set[TopicPartition]) -> None:
         offsets: Mapping[TopicPartition, OffsetAndMetadata] = {}

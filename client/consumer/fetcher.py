@@ -108,7 +108,7 @@ class _Partition:
         self.position: int | None = None
         #: The lowest position since the partition was assigned.
         self.lowest_position: int | None = None
-        #: The topic in which the position was used, or zero before its first fetch.
+        #: The topic to which the position belongs, or zero while that is unknown. A seek keeps it.
         self.topic_id = ZERO_UUID
         #: The pending ListOffsets target: LATEST, EARLIEST, BY_DURATION or a timestamp.
         self.reset: int | None = None
@@ -134,7 +134,6 @@ class _Partition:
         self.position, self.reset = position, reset
         if position is not None and (self.lowest_position is None or position < self.lowest_position):
             self.lowest_position = position
-        self.topic_id = ZERO_UUID
         self.resolving = self.needs_committed = False
         self.buffer.clear()
         self.last_epoch = NO_LEADER_EPOCH
@@ -212,6 +211,11 @@ class Fetcher:
     def last_epoch(self, partition: TopicPartition) -> int:
         """Return the leader epoch of the record before the position, or -1 if unknown."""
         return self._partitions[partition].last_epoch
+
+    def topic_id(self, partition: TopicPartition) -> Uuid:
+        """Return the topic to which the position belongs, or zero if that is unknown."""
+        state = self._partitions.get(partition)
+        return ZERO_UUID if state is None else state.topic_id
 
     def pause(self, partition: TopicPartition) -> None:
         """Stop fetching and returning the partition's records. Prefetched data is kept."""
@@ -331,9 +335,15 @@ class Fetcher:
     def reset_if_recreated(self, partition: TopicPartition, topic_id: Uuid) -> bool:
         """Reset a position that belongs to a deleted topic of the same name, and return whether it did."""
         state = self._partitions[partition]
-        if state.topic_id in (topic_id, ZERO_UUID) or topic_id == ZERO_UUID:
+        if topic_id == ZERO_UUID:
             return False
-        if self._settings.auto_offset_reset is None:
+        previous, state.topic_id = state.topic_id, topic_id
+        if previous in (topic_id, ZERO_UUID):
+            return False
+        state.lowest_position = 0
+        if state.needs_committed:
+            self.seek_to_committed(partition)
+        elif self._settings.auto_offset_reset is None:
             self._reset_position(partition, state, "the topic was deleted and created again")
         else:
             # Every record of the new topic is later than the position, so `latest` must not skip it.
@@ -411,8 +421,8 @@ class Fetcher:
                 stale_leaders.append(StaleLeader(partition, None))
         return stale_leaders
 
-    def take(self, records_max: int) -> list[ConsumerRecord]:
-        """Return up to `records_max` records, in order within each partition.
+    def take(self, records_max: int, topic_ids: dict[TopicPartition, Uuid] | None = None) -> list[ConsumerRecord]:
+        """Return up to `records_max` records, in order within each partition. Note their topics in `topic_ids`.
 
         No batch is decompressed while the decoded ones have `DECODED_BYTES_MAX`, or fetch.max.bytes if that is less.
 
@@ -437,7 +447,10 @@ class Fetcher:
                 raise state.error
         for partition, state in list(self._partitions.items()):
             if state.buffer and not state.paused and len(taken) < records_max:
-                taken += self._take(partition, state, records_max - len(taken), budget)
+                records = self._take(partition, state, records_max - len(taken), budget)
+                taken += records
+                if records and topic_ids is not None:
+                    topic_ids[partition] = state.topic_id
         return taken
 
     def _take(

@@ -22,22 +22,27 @@ class ReadyRecords:
         self.records: deque[ConsumerRecord] = deque()
         #: What the last call has returned. The application may be working on these until it asks for more.
         self.in_hand: Sequence[ConsumerRecord] = ()
+        #: The records in hand that no longer count, by their ids. Filtering `in_hand` could undo another thread's take.
+        self._discarded: dict[int, ConsumerRecord] = {}
 
     def take_one(self) -> ConsumerRecord[Any, Any] | None:
         """Return the next record, if any. If that raises DeserializationError, the record stays the next one."""
-        records, self.in_hand = self.records, ()
+        records = self.records
         try:
+            # In this order, an interrupt or another thread always finds the record in one of the two places.
+            self.in_hand = (records[0],)
             record = records.popleft()
+            self.in_hand = (record,)
         except IndexError:
+            self.in_hand = ()
             return None
-        self.in_hand = (record,)
         if self._decoder.is_identity:
             return record
         try:
             return self._decoder.decode(record)
         except BaseException:
-            self.in_hand = ()
             records.appendleft(record)
+            self.in_hand = ()
             raise
 
     def take(self, records_max: int) -> list[ConsumerRecord[Any, Any]]:
@@ -53,17 +58,18 @@ class ReadyRecords:
             decoded.extend(map(self._decoder.decode, taken))
         except BaseException as error:
             if not decoded or not isinstance(error, DeserializationError):
-                self.in_hand = ()
                 self.records.extendleft(reversed(taken))
+                self.in_hand = ()
                 raise
             self.records.extendleft(reversed(taken[len(decoded) :]))
             self.in_hand = taken[: len(decoded)]
         return decoded
 
     def put_back(self) -> None:
-        """Make the records in hand the next ones again, so that they do not count as consumed."""
-        records, self.in_hand = self.in_hand, ()
-        self.records.extendleft(reversed(records))
+        """Undo a `take_one` or `take` that was interrupted."""
+        left_out = {*map(id, self.records.copy()), *self._discarded}
+        self.records.extendleft([record for record in reversed(self.in_hand) if id(record) not in left_out])
+        self.in_hand = ()
 
     def skip(self, record: ConsumerRecord[Any, Any]) -> None:
         """Remove `record` if it is the next one."""
@@ -74,10 +80,16 @@ class ReadyRecords:
         """Return the offset of the first record of each partition that has any."""
         return _first_offsets(self.records.copy())
 
+    def offsets_in_hand(self) -> dict[TopicPartition, int]:
+        """Like `next_offsets`, for the records in hand."""
+        return _first_offsets([record for record in self.in_hand if id(record) not in self._discarded])
+
     def discard(self, is_discarded: Callable[[tuple[str, int]], bool]) -> None:
         """Remove the records of some partitions."""
-        self.in_hand = [record for record in self.in_hand if not is_discarded(record[:2])]
         self.remove(is_discarded)
+        self._discarded = {
+            id(each): each for each in self.in_hand if id(each) in self._discarded or is_discarded(each[:2])
+        }
 
     def remove(self, is_removed: Callable[[tuple[str, int]], bool]) -> dict[TopicPartition, int]:
         """Like `discard`, but keep the records in hand. Return the first removed offset of each partition."""

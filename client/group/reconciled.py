@@ -224,7 +224,8 @@ class ConsumerProtocolMembership:
         if code in COORDINATOR_LOST or code in _RETRIABLE:
             self._not_before_ms = self._next_heartbeat_ms = now_ms + self._settings.retry_backoff_ms
             return code in COORDINATOR_LOST
-        if code in _FENCED:
+        # A member's group is gone if the cluster was created again. For a join, the code means another type of group.
+        if code in _FENCED or (code is ErrorCode.GROUP_ID_NOT_FOUND and request.member_epoch > _JOIN_EPOCH):
             self._not_before_ms = now_ms + self._settings.retry_backoff_ms
             self._reset_membership()
             return False

@@ -7,12 +7,14 @@ decisions, and `Consumer.poll` runs the callbacks.
 import asyncio
 import re
 from collections.abc import Callable, Collection, Mapping
+from functools import partial
 from typing import Any, Final
 
-from client.errors import ClientError, as_network_error, failure
+from client.errors import ClientError, as_network_error, disconnected, failure
 from client.group.assignors import ASSIGNORS
 from client.group.coordinator import Coordinator
 from client.group.membership import COORDINATOR_LOST, Callback, GroupRequest, Identity, LeaderTask, Membership
+from client.network.background import Job
 from client.network.client import Channel, Cluster
 from client.network.missing_topics import MissingTopics
 from client.network.retry import Deadline
@@ -51,33 +53,31 @@ class GroupSession:
         self._notify = notify
         self._missing_topics = missing_topics or MissingTopics(cluster)
         self._topics: frozenset[str] = frozenset()
-        self._pattern: re.Pattern[str] | None = None
         self._wake = asyncio.Event()
-        self._tasks: list[asyncio.Task[None]] = []
+        self._job = cluster.background.job(self._run, "consumer group")
+        #: The job that follows the topics of a pattern.
+        self._watcher: Job | None = None
         self._next_name_lookup_ms = 0
-        #: An unexpected exception from a background task, which `poll` raises.
-        self.background_error: BaseException | None = None
-        self._closed = False
         cluster.subscribe(self._on_metadata)
+
+    @property
+    def background_error(self) -> Exception | None:
+        return self._cluster.background.failure
 
     # Calls from the application.
 
     def subscribe(self, topics: Collection[str]) -> None:
         """Subscribe to these topics."""
-        self._pattern = None
         self._set_topics(frozenset(topics))
         self._start()
 
     def subscribe_pattern(self, pattern: re.Pattern[str]) -> None:
         """Subscribe to all current and future topics whose whole name matches `pattern`."""
-        self._pattern = pattern
         self._start()
-        if len(self._tasks) < 2:
-            self._spawn(self._watch_topics(), "consumer topics")
+        self._watcher = self._cluster.background.start(partial(self._watch_topics, pattern), "consumer topics")
 
     def subscribe_regex(self, regex: str) -> None:
         """Subscribe to the topics that match `regex`, which the coordinator evaluates."""
-        self._pattern = None
         self._topics = frozenset()
         self._missing_topics.watch(())
         self.membership.subscribe((), regex)
@@ -118,12 +118,9 @@ class GroupSession:
 
     async def stop(self) -> None:
         """Stop the background tasks without notifying the coordinator. Idempotent."""
-        self._closed = True
         self._missing_topics.watch(())
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
-        self._tasks.clear()
+        self._job.stop()
+        self._stop_watcher()
 
     async def leave(self, deadline: Deadline) -> None:
         """Try to leave the group before the deadline. Call this after `stop`."""
@@ -141,19 +138,14 @@ class GroupSession:
     # The request loop.
 
     def _start(self) -> None:
-        if not self._tasks:
-            self._cluster.start_refresher()
-            self._spawn(self._run(), "consumer group")
+        """Begin a subscription, which replaces the earlier one."""
+        self._stop_watcher()
+        self._cluster.start_refresher()
+        self._job.start()
 
-    def _spawn(self, work: Any, name: str) -> None:
-        task = asyncio.get_running_loop().create_task(work, name=name)
-        task.add_done_callback(self._on_done)
-        self._tasks.append(task)
-
-    def _on_done(self, task: "asyncio.Task[None]") -> None:
-        if not task.cancelled() and task.exception() is not None:
-            self.background_error = task.exception()
-            self._notify()
+    def _stop_watcher(self) -> None:
+        if self._watcher is not None:
+            self._watcher.stop()
 
     async def _run(self) -> None:
         membership = self.membership
@@ -195,6 +187,10 @@ class GroupSession:
             # Treat a retriable failure of the coordinator lookup as "no coordinator yet".
             if error.code not in COORDINATOR_LOST and error.code.retriable:
                 response = ClientError(ErrorCode.COORDINATOR_NOT_AVAILABLE, error.message)
+        except BaseException:
+            if not self._job.has_ended:
+                self.membership.on_response(disconnected("group", "the request was interrupted"), self._clock.now_ms())
+            raise
         if self.membership.on_response(response, self._clock.now_ms()):
             self._coordinator.invalidate()
         if self.membership.identity.generation >= 0:
@@ -233,30 +229,26 @@ class GroupSession:
 
     # Topics.
 
-    async def _watch_topics(self) -> None:
+    async def _watch_topics(self, pattern: re.Pattern[str]) -> None:
         """Periodically update the subscription with the topics that match the pattern."""
         backoff = self._cluster.backoff()
         while True:
-            if self._pattern is None:
-                return
             try:
                 response = await self._cluster.describe_topics(None, self._cluster.deadline())
             except KafkaError:
                 await self._clock.sleep_ms(backoff.next_ms())
                 continue
             backoff.reset()
-            pattern = self._pattern
-            if pattern is not None:
-                self._set_topics(
-                    frozenset(
-                        topic.name
-                        for topic in response.topics
-                        if topic.name
-                        and topic.error_code == ErrorCode.NONE
-                        and not (topic.is_internal and self._exclude_internal)
-                        and pattern.fullmatch(topic.name)
-                    )
+            self._set_topics(
+                frozenset(
+                    topic.name
+                    for topic in response.topics
+                    if topic.name
+                    and topic.error_code == ErrorCode.NONE
+                    and not (topic.is_internal and self._exclude_internal)
+                    and pattern.fullmatch(topic.name)
                 )
+            )
             await self._clock.sleep_ms(self._cluster.config.metadata_max_age_ms)
 
     def _set_topics(self, topics: frozenset[str]) -> None:
@@ -276,7 +268,7 @@ class GroupSession:
         self._cluster.track({*self._topics, *owned, *incoming, *self.membership.group_topics, *extra_topics})
 
     def _on_metadata(self) -> None:
-        if self._closed or not self._tasks:
+        if self._job.has_ended:
             return
         self.membership.on_metadata(self._partition_counts(), self._cluster.metadata.names, self._clock.now_ms())
         self.wake()

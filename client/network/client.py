@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Collection, Hashable, Iterable, Mapping
 from contextlib import suppress
 from enum import Enum, auto
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Final, TypeVar
 
 from client.arguments import check_timeout
 from client.config import ClientConfig
@@ -23,6 +23,7 @@ from client.errors import (
     failure,
     timed_out,
 )
+from client.network.background import Background
 from client.network.connection import Connection, ConnectionSettings
 from client.network.dialer import Dialer, identify
 from client.network.metadata import Broker, ClusterDescription, MetadataCache, TopicMetadata
@@ -35,7 +36,6 @@ from cluster.former_names import add_former_names
 from cluster.host.steady_clock import SteadyClock
 from cluster.ids import Endpoint, TopicPartition, Uuid
 from cluster.seams import Clock, Rng
-from cluster.tasks.await_shared import await_shared
 from cluster.wire.messages.cluster_admin import DescribeClusterRequest
 from cluster.wire.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
 
@@ -86,6 +86,7 @@ class Cluster:
         self.rng: Rng = rng or _system_rng()
         self.metadata = MetadataCache()
         self.problems = ProblemLog(self.clock)
+        self.background = Background(self.clock, self._notify)
         #: If set, this broker gets all requests that any broker could serve.
         self.preferred_broker: Endpoint | None = None
         #: Whether other brokers get these requests while `preferred_broker` cannot be connected to.
@@ -105,12 +106,12 @@ class Cluster:
         self._opening: dict[tuple[Endpoint, Channel], asyncio.Task[Connection]] = {}
         #: The timeout of each pending connection attempt, kept so that the attempt can be ended early.
         self._open_timeouts: dict[tuple[Endpoint, Channel], asyncio.Timeout] = {}
-        self._stalls = StallWatch(self.clock, self._pending_operations, self._disconnect_fenced)
+        self._stalls = StallWatch(self.clock, self.background, self._pending_operations, self._disconnect_fenced)
         self.topics_in_use = TopicsInUse(config.metadata_max_idle_ms)
         self._stale = True
         self._refreshed_ms = 0
         self._refresh_requested = asyncio.Event()
-        self._refresher: asyncio.Task[None] | None = None
+        self._refresher = self.background.job(self._refresh_forever, "metadata refresher")
         self._listeners: list[Callable[[], None]] = []
         self._features: Mapping[str, int] = {}
         self._features_epoch = -1
@@ -126,7 +127,7 @@ class Cluster:
             loop = asyncio.get_running_loop()
         except RuntimeError:
             raise RuntimeError("this client needs a running event loop: without one, use blumfeld.sync") from None
-        if loop is not self._loop and (self._connections or self._refresher is not None) and self._loop is not None:
+        if loop is not self._loop and (self._connections or self.background.is_in_use) and self._loop is not None:
             raise RuntimeError(
                 "this client belongs to another event loop: create one for each asyncio.run, thread and forked "
                 "process, or use blumfeld.sync"
@@ -136,16 +137,11 @@ class Cluster:
     async def close(self) -> None:
         """Close all connections and fail the requests in flight. Idempotent."""
         self._closed = True
-        await self._stalls.stop()
-        tasks: list[asyncio.Task[Any]] = [*self._opening.values()]
-        if self._refresher is not None:
-            tasks.append(self._refresher)
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        self._stalls.stop()
         for connection in self._connections.values():
             connection.abort()
         self._connections.clear()
+        await self.background.close()
 
     # Retries.
 
@@ -318,7 +314,7 @@ class Cluster:
     # Metadata.
 
     def subscribe(self, listener: Callable[[], None]) -> None:
-        """Call `listener` whenever the metadata is refreshed or a refresh fails."""
+        """Call `listener` whenever the metadata is refreshed, or a refresh or a background job fails."""
         self._listeners.append(listener)
 
     def track(self, topics: Iterable[str]) -> None:
@@ -338,8 +334,7 @@ class Cluster:
 
     def start_refresher(self) -> None:
         """Start the background task that refreshes metadata when it expires or `request_refresh` is called."""
-        if self._refresher is None and not self._closed:
-            self._refresher = asyncio.get_running_loop().create_task(self._refresh_forever(), name="metadata refresher")
+        self._refresher.start()
 
     async def refresh(self, deadline: Deadline) -> None:
         """Refresh the brokers and all topics in use now, without retries. Raises ClientError."""
@@ -351,6 +346,7 @@ class Cluster:
         self.metadata.forget_topics(self.topics_in_use.expire(self.clock.now_ms()))
         self.metadata.apply(response)
         if self._auto_create and not creates_all:
+            self._notify()
             errors, needed = self.metadata.errors, self.topics_in_use.needed()
             if missing := sorted(each for each in needed if errors.get(each) == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION):
                 self.metadata.apply(await self._request_metadata(missing, deadline, allow_auto_topic_creation=True))
@@ -523,11 +519,14 @@ class Cluster:
         task = self._opening.get(key)
         if task is None:
             task = asyncio.get_running_loop().create_task(self._open(key), name=f"connect to {endpoint}")
-            self._opening[key] = task
+            self._opening[key] = self.background.own(task)
             task.add_done_callback(lambda done: self._on_opened(key, done))
             self._stalls.start()
         # Several callers may wait for this connection. Cancelling one must not cancel the attempt.
-        return await await_shared(task)
+        await asyncio.wait([task])
+        if task.cancelled():
+            raise _cancelled_error(f"broker {endpoint}")
+        return task.result()
 
     async def _open(self, key: tuple[Endpoint, Channel]) -> Connection:
         try:
@@ -621,7 +620,7 @@ class Cluster:
                 )
                 for task in [each for each in pending if each.done()]:
                     pending.remove(task)
-                    error = task.exception()
+                    error = _cancelled_error("a broker") if task.cancelled() else task.exception()
                     if error is None:
                         return task.result()
                     if isinstance(error, AuthenticationError) and error.code is ErrorCode.SASL_AUTHENTICATION_FAILED:
@@ -676,6 +675,10 @@ async def _within(deadline: Deadline, attempt: Callable[[], Awaitable[T]]) -> T:
     except TimeoutError:
         reason = f"no broker has responded within {deadline.timeout_ms} ms"
         raise timed_out("", reason, "check bootstrap.servers, and that the cluster is running") from None
+
+
+def _cancelled_error(subject: str) -> ClientError:
+    return disconnected(subject, "the connection attempt was cancelled")
 
 
 def _deadline_error(error: KafkaError, deadline: Deadline) -> ClientError:

@@ -479,8 +479,13 @@ class Connection:
             self._reauth_task = asyncio.get_running_loop().create_task(
                 self._reauthenticate(), name=f"login at {self.endpoint}"
             )
+            self._reauth_task.add_done_callback(self._on_reauth_done)
         if now_ms >= self._send_until_ms:
             self._hold()
+
+    def _on_reauth_done(self, task: "asyncio.Task[None]") -> None:
+        if task.cancelled() and self.is_open:
+            self.abort("re-authentication was cancelled")
 
     def _hold(self) -> None:
         if self._held is None:

@@ -12,6 +12,7 @@ from collections.abc import Awaitable, Callable, Hashable, Mapping
 from contextlib import suppress
 from typing import Final
 
+from client.network.background import Background
 from cluster.errors import KafkaError
 from cluster.ids import Endpoint
 from cluster.seams import Clock, Timer
@@ -30,10 +31,12 @@ class StallWatch:
     def __init__(
         self,
         clock: Clock,
+        background: Background,
         pending_operations: Callable[[], Mapping[Hashable, Endpoint] | None],
         on_stall: Callable[[set[Endpoint]], Awaitable[None]],
     ) -> None:
         self._clock = clock
+        self._background = background
         self._pending_operations = pending_operations
         self._on_stall = on_stall
         self._previous: Mapping[Hashable, Endpoint] = {}
@@ -45,12 +48,9 @@ class StallWatch:
         if self._timer is None:
             self._timer = self._clock.call_later_ms(CHECK_INTERVAL_MS, self._check)
 
-    async def stop(self) -> None:
+    def stop(self) -> None:
         if self._timer is not None:
             self._timer.cancel()
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.gather(self._task, return_exceptions=True)
 
     def _check(self) -> None:
         self._timer = None
@@ -60,7 +60,7 @@ class StallWatch:
         stalled = {endpoint for key, endpoint in pending_operations.items() if key in self._previous}
         self._previous = pending_operations
         if stalled and (self._task is None or self._task.done()):
-            self._task = asyncio.get_running_loop().create_task(self._report(stalled), name="stalled connections")
+            self._task = self._background.own(asyncio.create_task(self._report(stalled), name="stalled connections"))
         self.start()
 
     async def _report(self, stalled: set[Endpoint]) -> None:

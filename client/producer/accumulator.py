@@ -21,7 +21,7 @@ from cluster.former_names import add_former_names
 from cluster.ids import TopicPartition
 from cluster.records import batch as record_batch
 from cluster.records.compression import CompressionType
-from cluster.records.record import BatchBuilder, NewRecord, decode_records
+from cluster.records.record import BatchBuilder, NewRecord, RecordFields, decode_records
 
 #: Maximum size in bytes of a record, excluding its key, value and headers.
 _RECORD_OVERHEAD_MAX: Final = 32
@@ -117,7 +117,7 @@ class Batch:
             self._buffer = self._builder.build()
         return self._buffer
 
-    def append(self, record: NewRecord, size_bytes: int) -> int:
+    def append(self, record: RecordFields, size_bytes: int) -> int:
         """Append a record and return its zero-based index in the batch."""
         assert self._buffer is None, "the batch was sent"
         self.builder_size_bytes = self._builder.append(record)
@@ -229,7 +229,7 @@ class Accumulator:
         return self._used_bytes + size_bytes <= self._settings.buffer_memory or self._used_bytes == 0
 
     def append(
-        self, partition: TopicPartition, record: NewRecord, now_ms: int, size_bytes: int | None = None
+        self, partition: TopicPartition, record: RecordFields, now_ms: int, size_bytes: int | None = None
     ) -> Appended:
         """Append a record to its partition's queue. Pass its `record_size` as `size_bytes` if already computed."""
         if size_bytes is None:
@@ -253,16 +253,16 @@ class Accumulator:
         is_full = len(state.queue) > 1 or batch.builder_size_bytes >= self._settings.batch_size
         return Appended(batch, record_index, is_new, is_full)
 
-    def append_quietly(self, partition: TopicPartition, record: NewRecord, size_bytes: int) -> Batch | None:
-        """Append a record that neither starts nor fills a batch, as most do, and return the batch. Else do nothing."""
+    def append_quietly(self, partition: TopicPartition, record: RecordFields, size_bytes: int) -> Batch | None:
+        """Append a record that has room and neither starts nor fills a batch, as most do, and return the batch."""
         state = self._partitions.get(partition)
         if state is None or not state.queue:
             return None
-        batch = state.queue[-1]
-        if batch.builder_size_bytes + size_bytes >= self._settings.batch_size:
+        batch, settings, used_bytes = state.queue[-1], self._settings, self._used_bytes + size_bytes
+        if batch.builder_size_bytes + size_bytes >= settings.batch_size or used_bytes > settings.buffer_memory:
             return None
         batch.append(record, size_bytes)
-        self._used_bytes += size_bytes
+        self._used_bytes = used_bytes
         return batch
 
     def ready(self, now_ms: int) -> list[TopicPartition]:
@@ -426,12 +426,15 @@ class Accumulator:
         """Use this producer id and epoch for new batches, starting at sequence 0 in every partition."""
         self._producer = producer
 
-    def forget_producer_id(self) -> None:
-        """Wait for a new producer id, with which all sequence numbers restart, also those of batches to retry."""
+    def forget_producer_id(self, topics: Collection[str] | None = None) -> None:
+        """Wait for a new producer id, because `topics` (default: all) were created again.
+
+        Their batches to retry get new sequence numbers. Those of other topics keep theirs, as they may be written.
+        """
         if self._settings.idempotent and not self._settings.transactional:
             self._producer = None
-            for state in self._partitions.values():
-                state.must_renumber = True
+            for partition, state in self._partitions.items():
+                state.must_renumber |= topics is None or partition.topic in topics
 
     def _deadline_ms(self, batch: Batch) -> int:
         return batch.created_ms + self._settings.delivery_timeout_ms
@@ -520,7 +523,7 @@ class Accumulator:
             self._renumber_later(state)
 
 
-def record_size(record: NewRecord) -> int:
+def record_size(record: RecordFields) -> int:
     """Return an upper bound on the bytes that a record takes in a batch."""
     key, value, _, headers = record
     size = _RECORD_OVERHEAD_MAX + (len(key) if key else 0) + (len(value) if value else 0)

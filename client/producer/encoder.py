@@ -4,16 +4,23 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final, Literal
 
 from client.arguments import INT64_MAX, check_integer, check_text, wrong_type
+from client.producer.accumulator import record_size
 from client.serializers import Converter, SerializationContext, converter
 from cluster.records.batch import NO_TIMESTAMP
-from cluster.records.record import Headers, NewRecord
+from cluster.records.record import Headers, RecordFields
 from cluster.seams import Clock
+
+try:
+    from cluster.records._codec import prepare_record as prepare_in_c
+
+    _HAS_C = True
+except ImportError:
+    _HAS_C = False
 
 #: Pairs of a name and a value, or a dict of them.
 HeaderPairs = Iterable[tuple[str, bytes | str | None]] | Mapping[str, bytes | str | None]
 
-#: It creates a NamedTuple in less than half the time of the constructor.
-_new_tuple: Final = tuple.__new__
+_ADVICE: Final = {field: f": pass a {field}_serializer to the Producer, such as Json()" for field in ("key", "value")}
 
 
 class RecordEncoder:
@@ -23,9 +30,12 @@ class RecordEncoder:
         self._clock = clock
         self._serialize_key = converter("key_serializer", key_serializer, "serialize")
         self._serialize_value = converter("value_serializer", value_serializer, "serialize")
+        self._has_serializer = key_serializer is not None or value_serializer is not None
 
-    def encode(self, topic: str, key: Any, value: Any, timestamp_ms: int | None, headers: HeaderPairs) -> NewRecord:
-        """Return an immutable record. Raises TypeError, ValueError, or another exception of a serializer."""
+    def encode(
+        self, topic: str, key: Any, value: Any, timestamp_ms: int | None, headers: HeaderPairs
+    ) -> tuple[RecordFields, int]:
+        """Return an immutable record and its `record_size`. Raises TypeError, ValueError, or as a serializer does."""
         if not isinstance(topic, str):
             raise wrong_type("topic", "a str", topic)
         if timestamp_ms is None:
@@ -33,19 +43,28 @@ class RecordEncoder:
         else:
             # The highest value is left out, because its difference from NO_TIMESTAMP does not fit into 64 bits.
             timestamp_ms = check_integer("timestamp_ms", timestamp_ms, NO_TIMESTAMP, INT64_MAX - 1)
-        pairs = () if headers == () else _encode_headers(headers)
-        if key is not None and (self._serialize_key is not None or type(key) is not bytes):
-            key = _encode_field("key", key, self._serialize_key, topic, pairs)
-        if value is not None and (self._serialize_value is not None or type(value) is not bytes):
-            value = _encode_field("value", value, self._serialize_value, topic, pairs)
-        return _new_tuple(NewRecord, (key, value, timestamp_ms, pairs))
+        if self._has_serializer:
+            # A serializer's context has the encoded headers.
+            bare = prepare_in_c(None, None, 0, headers) if _HAS_C else None
+            headers = _encode_headers(headers) if bare is None else bare[0][3]
+            key = _encode_field("key", key, self._serialize_key, topic, headers)
+            value = _encode_field("value", value, self._serialize_value, topic, headers)
+        prepared = prepare_in_c(key, value, timestamp_ms, headers) if _HAS_C else None
+        return prepared or prepare_in_python(key, value, timestamp_ms, headers)
+
+
+def prepare_in_python(key: object, value: object, timestamp_ms: int, headers: object) -> tuple[RecordFields, int]:
+    """This is the reference for `_codec.c`, and handles what that declines."""
+    pairs = () if headers == () else _encode_headers(headers)
+    record = _to_bytes("key", key, _ADVICE["key"]), _to_bytes("value", value, _ADVICE["value"]), timestamp_ms, pairs
+    return record, record_size(record)
 
 
 def _encode_field(
     field: Literal["key", "value"], given: object, serialize: Converter | None, topic: str, headers: Headers
 ) -> bytes | None:
-    if serialize is None:
-        return _to_bytes(field, given, f": pass a {field}_serializer to the Producer, such as Json()")
+    if serialize is None or given is None:
+        return _to_bytes(field, given, _ADVICE[field])
     try:
         data = serialize(given, SerializationContext(topic, field, headers))
     except (TypeError, ValueError) as error:

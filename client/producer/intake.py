@@ -1,32 +1,44 @@
-"""Admits records to the `Sender`: finds their partitions, waits for metadata and room, and checks the transaction.
+"""The one way in for sends: records reach the `Sender` in the order of their `admit` calls, within each topic.
+
+A send that lacks metadata waits in its topic's queue, and one that lacks room in a queue for all topics. No send passes
+a queue that it belongs to. The queues hold records, not tasks, so the order in which callers resume does not matter.
 
 Source: KIP-480 and KIP-794 (records without a key).
 """
 
 import asyncio
+from collections import deque
 from collections.abc import Callable, Sequence
-from typing import NamedTuple
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
 
-from client.arguments import INT64_MAX, check_integer, check_name
+from client.arguments import INT64_MAX, check_callback, check_integer, check_name
 from client.config import ProducerConfig
-from client.errors import closed_error, failure
+from client.errors import closed_error, failure, timed_out
 from client.network.client import Cluster
 from client.network.metadata import TopicMetadata
 from client.network.retry import Deadline
-from client.producer.delivery import Delivery
-from client.producer.partitioner import StickyPartition, partition_by_name, partition_for_key
+from client.producer.delivery import Delivery, OnDelivery
+from client.producer.encoder import HeaderPairs, RecordEncoder
+from client.producer.partitioner import StickyPartition, hash_key, partition_by_name
 from client.producer.sender import Sender
 from client.producer.transactions import Phase, Transactions
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
-from cluster.records.record import NewRecord
-from cluster.tasks.await_shared import await_shared
+from cluster.records.record import RecordFields
+from cluster.seams import Timer
 
 #: (topic, key, all partition numbers, partition numbers that have a leader) -> a partition, or None for the default.
 Partitioner = Callable[[str, bytes | None, Sequence[int], Sequence[int]], int | None]
 
+#: The chosen partition (None if there is none yet), the record's size, the record, its topic, the requested partition,
+#: the number of the transaction, and the callback. A class would double the cost of `prepare`.
+Send = tuple[TopicPartition | None, int, RecordFields, str, int | None, int, OnDelivery | None]
 
-class _Routes(NamedTuple):
+
+@dataclass(frozen=True, slots=True)
+class _Routes:
     """What follows from one version of a topic's metadata."""
 
     metadata: TopicMetadata
@@ -35,126 +47,217 @@ class _Routes(NamedTuple):
     sticky: StickyPartition
 
 
+@dataclass(slots=True)
+class _Waiting:
+    send: Send
+    deadline: Deadline
+    #: Cancelling it withdraws the send.
+    admission: "asyncio.Future[Delivery]"
+    timer: Timer | None = None
+
+
 class Intake:
-    """A record goes through `route`, or else `wait_for_route`, and then through `append`."""
+    """Every record goes through `prepare`, in the caller's thread, and then through `admit`, on the loop."""
 
     def __init__(
         self,
         cluster: Cluster,
         config: ProducerConfig,
+        encoder: RecordEncoder,
         sender: Sender,
         transactions: Transactions | None,
         partitioner: Partitioner | None,
     ) -> None:
         self._cluster = cluster
         self._config = config
+        self._encoder = encoder
         self._sender = sender
         self._transactions = transactions
         self._partitioner = partitioner
+        self._uses_murmur2 = partitioner is None and config.partitioner == "murmur2_random"
         self._routes: dict[str, _Routes] = {}
-        self._metadata_lookups: dict[str, asyncio.Task[TopicMetadata]] = {}
+        self._without_metadata: dict[str, list[_Waiting]] = {}
+        self._without_room: deque[_Waiting] = deque()
+        #: Admits the sends that other threads have prepared.
+        self.collect: Callable[[], None] = lambda: None
         self.is_closed = False
-        cluster.subscribe(self._forget_routes)
+        sender.on_room = self._append_waiting
+        cluster.subscribe(self._on_metadata)
 
-    def _forget_routes(self) -> None:
-        # Other threads may add routes meanwhile.
-        for topic in self._routes.copy().keys() - self._cluster.metadata.topics.keys():
-            del self._routes[topic]
-
-    def check_open(self) -> int:
-        """Return the number of the open transaction, or 0. Raises ValueError or KafkaError. Any thread may call it."""
+    def prepare(
+        self,
+        topic: str,
+        key: Any,
+        value: Any,
+        partition: int | None,
+        timestamp_ms: int | None,
+        headers: HeaderPairs,
+        on_delivery: OnDelivery | None,
+    ) -> Send:
+        """Check and encode the arguments of `Producer.send`, and choose the partition if the metadata allows that."""
         if self.is_closed:
             raise closed_error("producer")
-        if self._transactions is None:
-            return 0
-        self._transactions.check_open()
-        return self._transactions.number
-
-    def route(
-        self, topic: str, partition: int | None, key: bytes | None, size_bytes: int, reserved_bytes: int = 0
-    ) -> TopicPartition | None:
-        """Return the record's partition, or None if the record must wait or fail. Any thread may call it.
-
-        `reserved_bytes` is the size of the records that are routed and not yet appended.
-        """
+        transaction = 0
+        if self._transactions is not None:
+            self._transactions.check_open()
+            transaction = self._transactions.number
+        if on_delivery is not None:
+            check_callback("on_delivery", on_delivery)
         if partition is not None and type(partition) is not int:
             partition = check_integer("partition", partition, -INT64_MAX)
-        metadata = self._cluster.metadata.topics.get(topic)
-        if metadata is None or size_bytes > self._config.max_request_size:
-            return None
-        if not self._sender.has_room(size_bytes + reserved_bytes):
-            return None
-        routes = self._routes.get(topic)
-        if routes is None or routes.metadata is not metadata:
-            routes = self._update_routes(metadata)
-        return routes.partitions.get(self._choose(routes, key, size_bytes) if partition is None else partition)
+        record, size_bytes = self._encoder.encode(topic, key, value, timestamp_ms, headers)
+        routes, target = self._routes.get(topic), None
+        if routes is None:
+            check_name("topic", topic)
+        elif size_bytes <= self._config.max_request_size:
+            if partition is None:
+                partition = self._choose(routes, record[0], size_bytes)
+            target = routes.partitions.get(partition)
+        return target, size_bytes, record, topic, partition, transaction, on_delivery
 
-    async def wait_for_route(
-        self, topic: str, partition: int | None, key: bytes | None, size_bytes: int, transaction: int
-    ) -> TopicPartition:
-        """Wait up to max.block.ms in total. Raises KafkaError, after which the transaction cannot be committed."""
-        deadline, size_max = self._cluster.deadline(self._config.max_block_ms), self._config.max_request_size
-        try:
-            if size_bytes > size_max:
-                detail = f"the record takes up to {size_bytes} bytes, but max.request.size is {size_max}"
-                raise failure(ErrorCode.MESSAGE_TOO_LARGE, topic, detail)
-            is_cached = topic in self._cluster.metadata.topics
-            routes = self._update_routes(await self.topic(topic))
-            number = self._choose(routes, key, size_bytes) if partition is None else partition
-            if is_cached and number >= len(routes.partitions):
-                # The partition may be newer than the cached metadata.
-                self._cluster.request_refresh()
-                routes = self._update_routes(await self._look_up(topic, deadline))
-            if number not in routes.partitions:
-                detail = f"the topic has {len(routes.partitions)} partitions, numbered from 0"
-                raise failure(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"{topic}/{number}", detail)
-            if not self._sender.has_room(size_bytes):
-                await self._sender.wait_for_room(size_bytes, deadline)
-            return routes.partitions[number]
-        except KafkaError as error:
-            transactions = self._transactions
-            if transactions is not None and transactions.number == transaction and transactions.phase is Phase.OPEN:
-                self._sender.on_records_failed(error, were_sent=False)
-            raise
+    def admit(self, send: Send) -> "Delivery | asyncio.Future[Delivery]":
+        """Queue a record, or give it its place among the waiting sends for up to max.block.ms.
 
-    def append(
-        self, partition: TopicPartition, record: NewRecord, size_bytes: int, transaction: int
-    ) -> tuple[Delivery, bool]:
-        """See `Sender.append`. Raises as `check_open` does, also when that transaction has ended meanwhile."""
+        This call and the future raise ValueError if the producer is closed, and KafkaError, after which the transaction
+        cannot be committed.
+        """
         if self.is_closed:
             raise closed_error("producer")
-        if self._transactions is not None:
-            check_still_open(self._transactions, transaction)
-            self._sender.add_to_transaction(partition)
-        return self._sender.append(partition, record, size_bytes)
+        if send[0] is not None and not self._without_room and send[3] not in self._without_metadata:
+            delivery = self._append(send)
+            if delivery is not None:
+                return delivery
+        return self._enqueue(send)
 
-    async def topic(self, name: str) -> TopicMetadata:
-        """Return a topic's metadata."""
-        check_name("topic", name)
-        cached = self._cluster.metadata.topics.get(name)
-        return cached or await self._look_up(name, self._cluster.deadline(self._config.max_block_ms))
+    @property
+    def free_bytes(self) -> int:
+        """The size of the records with a partition that `admit` would take without waiting."""
+        return 0 if self._without_room or self._without_metadata else self._sender.free_bytes
 
-    async def _look_up(self, name: str, deadline: Deadline) -> TopicMetadata:
-        """Concurrent callers share one lookup and resume in arrival order."""
-        lookup = self._metadata_lookups.get(name)
-        if lookup is None:
-            lookup = asyncio.create_task(self._cluster.wait_for_topic(name, deadline), name=f"metadata of {name}")
-            self._metadata_lookups[name] = lookup
-            lookup.add_done_callback(lambda _: self._metadata_lookups.pop(name))
-        try:
-            return await await_shared(lookup)
-        except asyncio.CancelledError:
-            if self.is_closed and lookup.cancelled():
-                raise closed_error("producer") from None
-            raise
+    def admissions(self) -> "list[asyncio.Future[Delivery]]":
+        """Return a future for each send so far that has not reached the `Sender`."""
+        self.collect()
+        return [each.admission for each in self._all_waiting() if not each.admission.done()]
 
-    async def close(self) -> None:
+    def refuse_waiting(self, error: Exception) -> None:
+        self.collect()
+        for waiting in self._all_waiting():
+            self._refuse(waiting, error)
+
+    def fail_transaction(self, send: Send, error: KafkaError) -> None:
+        """Keep the transaction of a send that has failed from being committed."""
+        transactions = self._transactions
+        if transactions is not None and transactions.number == send[5] and transactions.phase is Phase.OPEN:
+            self._sender.on_records_failed(error, were_sent=False)
+
+    def close(self) -> None:
         """Admit no more records."""
         self.is_closed = True
-        lookups = list(self._metadata_lookups.values())
-        for lookup in lookups:
-            lookup.cancel()
-        await asyncio.gather(*lookups, return_exceptions=True)
+        self.refuse_waiting(closed_error("producer"))
+
+    def _append(self, send: Send) -> Delivery | None:
+        """Return None if there is no room. Raises KafkaError if the transaction has failed or ended."""
+        target, size_bytes, record, _, _, transaction, on_delivery = send
+        assert target is not None
+        if self._transactions is not None:
+            check_still_open(self._transactions, transaction)
+            self._sender.add_to_transaction(target)
+        delivery = self._sender.append(target, record, size_bytes)
+        if on_delivery is not None and delivery is not None:
+            delivery.add_done_callback(on_delivery)
+        return delivery
+
+    # Waiting sends.
+
+    def _all_waiting(self) -> list[_Waiting]:
+        return [each for queue in (self._without_room, *self._without_metadata.values()) for each in queue]
+
+    def _enqueue(self, send: Send) -> "asyncio.Future[Delivery]":
+        _, size_bytes, _, topic, partition, _, _ = send
+        deadline, size_max = self._cluster.deadline(self._config.max_block_ms), self._config.max_request_size
+        waiting = _Waiting(send, deadline, asyncio.get_running_loop().create_future())
+        waiting.admission.add_done_callback(partial(self._on_wait_ended, waiting))
+        cached = self._cluster.metadata.topics.get(topic)
+        if size_bytes > size_max:
+            detail = f"the record takes up to {size_bytes} bytes, but max.request.size is {size_max}"
+            self._refuse(waiting, failure(ErrorCode.MESSAGE_TOO_LARGE, topic, detail))
+        elif topic in self._without_metadata:
+            self._without_metadata[topic].append(waiting)
+        elif cached is not None and (partition or 0) < len(cached.partitions):
+            self._route(waiting, cached)
+        else:
+            if cached is not None:
+                # The partition may be newer than the cached metadata.
+                self._cluster.request_refresh()
+            self._without_metadata[topic] = [waiting]
+            self._cluster.background.start(partial(self._look_up, topic, deadline), f"metadata of {topic}")
+        return waiting.admission
+
+    async def _look_up(self, topic: str, deadline: Deadline) -> None:
+        found: TopicMetadata | Exception
+        try:
+            found = await self._cluster.wait_for_topic(topic, deadline)
+        except Exception as error:
+            found = error
+        for waiting in self._without_metadata.pop(topic):
+            self._route(waiting, found)
+
+    def _route(self, waiting: _Waiting, found: TopicMetadata | Exception) -> None:
+        """Give a send its partition, and move it to the queue for room."""
+        target, size_bytes, record, topic, number, _, _ = waiting.send
+        if target is None:
+            try:
+                if isinstance(found, Exception):
+                    raise found
+                routes = self._update_routes(found)
+                number = self._choose(routes, record[0], size_bytes) if number is None else number
+                if number not in routes.partitions:
+                    detail = f"the topic has {len(routes.partitions)} partitions, numbered from 0"
+                    raise failure(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"{topic}/{number}", detail)
+                waiting.send = (routes.partitions[number], *waiting.send[1:])
+            except Exception as error:
+                # That includes the exceptions of the program's partitioner.
+                self._refuse(waiting, error)
+        self._without_room.append(waiting)
+        self._append_waiting()
+        if not waiting.admission.done():
+            delay_s = waiting.deadline.remaining_ms() / 1000
+            waiting.timer = asyncio.get_running_loop().call_later(delay_s, self._expire, waiting)
+
+    def _append_waiting(self) -> None:
+        queue = self._without_room
+        while queue:
+            if not queue[0].admission.done():
+                try:
+                    if (delivery := self._append(queue[0].send)) is None:
+                        break
+                    queue[0].admission.set_result(delivery)
+                except KafkaError as error:
+                    queue[0].admission.set_exception(error)
+            queue.popleft()
+        self._sender.set_buffer_waiters(bool(queue))
+
+    def _expire(self, waiting: _Waiting) -> None:
+        reason = f"no buffer space for a record of {waiting.send[1]} bytes within {self._config.max_block_ms} ms"
+        advice = "send more slowly, raise buffer.memory, or check why the brokers do not keep up"
+        self._refuse(waiting, timed_out("buffer.memory", reason, advice))
+
+    def _refuse(self, waiting: _Waiting, error: Exception) -> None:
+        if not waiting.admission.done():
+            waiting.admission.set_exception(error)
+            if isinstance(error, KafkaError):
+                self.fail_transaction(waiting.send, error)
+
+    def _on_wait_ended(self, waiting: _Waiting, _admission: object) -> None:
+        if waiting.timer is not None:
+            waiting.timer.cancel()
+        self._append_waiting()
+
+    # Partitions.
+
+    def _on_metadata(self) -> None:
+        topics = self._cluster.metadata.topics
+        self._routes = {name: self._update_routes(topics[name]) for name in list(self._routes) if name in topics}
 
     def _update_routes(self, topic: TopicMetadata) -> _Routes:
         old = self._routes.get(topic.name)
@@ -169,15 +272,14 @@ class Intake:
         return routes
 
     def _choose(self, routes: _Routes, key: bytes | None, size_bytes: int) -> int:
+        if self._uses_murmur2 and key is not None:
+            return hash_key(key) % len(routes.partitions)
         if self._partitioner is not None:
             chosen = self._partitioner(routes.metadata.name, key, list(routes.partitions), list(routes.with_leader))
             if chosen is not None:
                 return check_integer("the result of partitioner", chosen, -INT64_MAX)
-        if (name := self._config.partitioner) != "murmur2_random":
-            if (chosen := partition_by_name(name, key, len(routes.partitions))) is not None:
-                return chosen
-        elif key is not None:
-            return partition_for_key(key, len(routes.partitions))
+        if (chosen := partition_by_name(self._config.partitioner, key, len(routes.partitions))) is not None:
+            return chosen
         return routes.sticky.choose(routes.with_leader or list(routes.partitions), size_bytes)
 
 

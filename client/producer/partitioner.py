@@ -38,9 +38,20 @@ def murmur2(data: bytes) -> int:
     return result ^ result >> 15
 
 
+def hash_key_in_python(key: bytes, /) -> int:
+    """This is the reference for `_codec.c`."""
+    return murmur2(key) & _SIGN_BIT_MASK
+
+
+try:
+    from cluster.records._codec import hash_key as hash_key
+except ImportError:
+    hash_key = hash_key_in_python
+
+
 def partition_for_key(key: bytes, partition_count: int) -> int:
     """Return the partition for `key`, from 0 to `partition_count` - 1."""
-    return (murmur2(key) & _SIGN_BIT_MASK) % partition_count
+    return hash_key(key) % partition_count
 
 
 def crc32_partitioner(

@@ -1,4 +1,4 @@
-"""The producer's public API. A record goes through `RecordEncoder` and `Intake` to the `Sender`.
+"""The producer's public API. A record goes through `Intake` to the `Sender`.
 
 With a transactional id, every record belongs to a transaction. `Transactions` decides when its records may be sent, and
 `TransactionSession` sends the requests to the coordinator.
@@ -7,20 +7,19 @@ Source: KIP-98 (idempotence, transactions).
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from types import TracebackType
-from typing import Final, Generic, Self
+from typing import Any, Final, Generic, Self
 
-from client.arguments import check_callback, check_timeout, wrong_type
+from client.arguments import check_callback, check_name, check_timeout, wrong_type
 from client.config import Setting, merge_settings, producer_config
-from client.errors import AbortableError, ClientError, closed_error
+from client.errors import AbortableError, ClientError, closed_error, failure, timed_out
 from client.group.membership import Identity
 from client.network.client import Cluster
 from client.network.metadata import TopicMetadata
 from client.network.retry import Deadline
 from client.offsets import OffsetAndMetadata, check_offsets
-from client.producer.accumulator import record_size
 from client.producer.delivery import Counters as Counters
 from client.producer.delivery import Delivery as Delivery
 from client.producer.delivery import OnDelivery as OnDelivery
@@ -38,7 +37,7 @@ from client.producer.transactions import (
 )
 from client.serializers import AnySerializer, SentKeyT, SentValueT
 from cluster.config.values import ConfigError
-from cluster.errors import KafkaError
+from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 
 #: Minimum time that `close` allows for aborting an open transaction, which blocks read_committed consumers.
@@ -68,7 +67,7 @@ class Producer(Generic[SentKeyT, SentValueT]):
         check_callback("partitioner", partitioner)
         self._config = producer_config(merge_settings(config, settings))
         self._cluster = cluster or Cluster(self._config, auto_create=True)
-        self._encoder = RecordEncoder(self._cluster.clock, key_serializer, value_serializer)
+        encoder = RecordEncoder(self._cluster.clock, key_serializer, value_serializer)
         #: None without transactional.id.
         self._transactions: Transactions | None = None
         if self._config.transactional_id:
@@ -80,7 +79,7 @@ class Producer(Generic[SentKeyT, SentValueT]):
                 )
             )
         self._sender = Sender(self._cluster, self._config, self._transactions)
-        self._intake = Intake(self._cluster, self._config, self._sender, self._transactions, partitioner)
+        self._intake = Intake(self._cluster, self._config, encoder, self._sender, self._transactions, partitioner)
         self.counters: Counters = self._sender.counters
         self._has_aborted_to_close = False
 
@@ -110,7 +109,8 @@ class Producer(Generic[SentKeyT, SentValueT]):
     ) -> Delivery:
         """Queue a record. Await the returned delivery, or call `flush`, to wait for the acknowledgement.
 
-        `on_delivery`, if given, is called with the record's metadata or error.
+        `on_delivery`, if given, is called with the record's metadata or error. Each partition gets its records in the
+        order of the calls, also if some of them wait.
 
         Waits up to max.block.ms for metadata and for space in buffer.memory. Raises ClientError: MESSAGE_TOO_LARGE,
         REQUEST_TIMED_OUT, or a metadata error such as UNKNOWN_TOPIC_OR_PARTITION. With transactional.id, a transaction
@@ -118,18 +118,10 @@ class Producer(Generic[SentKeyT, SentValueT]):
         and changes nothing. A call that raises has not queued its record; one that is cancelled may have.
         """
         intake = self._intake
-        transaction = intake.check_open()
-        if on_delivery is not None:
-            check_callback("on_delivery", on_delivery)
-        record = self._encoder.encode(topic, key, value, timestamp_ms, headers)
-        size_bytes = record_size(record)
-        target = intake.route(topic, partition, record.key, size_bytes) or await intake.wait_for_route(
-            topic, partition, record.key, size_bytes, transaction
-        )
-        delivery, should_yield = intake.append(target, record, size_bytes, transaction)
-        if on_delivery is not None:
-            delivery.add_done_callback(on_delivery)
-        if should_yield:
+        delivery = intake.admit(intake.prepare(topic, key, value, partition, timestamp_ms, headers, on_delivery))
+        if not isinstance(delivery, Delivery):
+            return await delivery
+        if self._sender.needs_turn:
             # Yield, so that a tight loop of sends does not starve the sender task.
             await asyncio.sleep(0)
         return delivery
@@ -152,15 +144,41 @@ class Producer(Generic[SentKeyT, SentValueT]):
 
     async def partitions_for(self, topic: str) -> TopicMetadata:
         """Return a topic's metadata, waiting up to max.block.ms for it. Raises ClientError."""
-        return await self._intake.topic(topic)
+        check_name("topic", topic)
+        return self._cluster.metadata.topics.get(topic) or await self._cluster.wait_for_topic(
+            topic, self._deadline(None)
+        )
 
     async def flush(self, *, timeout_ms: int | None = None) -> None:
         """Wait until all records sent so far are acknowledged or have failed. Only the deliveries report failures.
 
-        Raises ClientError(REQUEST_TIMED_OUT) after `timeout_ms`. Without it, delivery.timeout.ms limits the wait.
+        That includes sends that still wait for metadata or room. Raises ClientError(REQUEST_TIMED_OUT) after
+        `timeout_ms`. Without it, max.block.ms and delivery.timeout.ms limit the wait.
         """
         check_timeout(timeout_ms)
-        await self._sender.flush(timeout_ms)
+        await self._flush(None if timeout_ms is None else self._cluster.deadline(timeout_ms))
+
+    async def _flush(self, deadline: Deadline | None) -> None:
+        await self._wait_for(self._intake.admissions(), deadline)
+        await self._wait_for(self._sender.outcomes(), deadline)
+
+    async def _flush_all(self, deadline: Deadline) -> None:
+        """Flush also what callbacks and other tasks send meanwhile."""
+        while self._intake.admissions() or self.counters.pending:
+            await self._flush(deadline)
+
+    async def _wait_for(self, sends: "Sequence[asyncio.Future[Any]]", deadline: Deadline | None) -> None:
+        """The wait of `flush`, `commit` and `close`. Raises ClientError(REQUEST_TIMED_OUT)."""
+        if not sends:
+            return
+        with self._sender.without_linger():
+            _, late = await asyncio.wait(sends, timeout=None if deadline is None else deadline.remaining_ms() / 1000)
+        if late and deadline is not None:
+            waiting = len(self._intake.admissions())
+            reason = f"{self.counters.pending + waiting} records are not acknowledged after {deadline.timeout_ms} ms"
+            if waiting:
+                reason += f", of which {waiting} wait for metadata or room"
+            raise timed_out("flush", reason, "allow more time")
 
     # Transactions, for producers with transactional.id.
 
@@ -236,9 +254,13 @@ class Producer(Generic[SentKeyT, SentValueT]):
         Raises AbortableError if part of the transaction failed; call `abort` then. Raises FatalError if the producer is
         unusable. After REQUEST_TIMED_OUT the outcome is unknown; call `commit` again to continue the same commit.
         """
-        self._require_transactions()
+        transactions = self._require_transactions()
+        deadline, number = self._deadline(timeout_ms), transactions.number
+        while admissions := self._intake.admissions():
+            await self._wait_for(admissions, deadline)
+            check_still_open(transactions, number)
         with self._sender.without_linger():
-            await self._require_session().commit(self._deadline(timeout_ms))
+            await self._require_session().commit(deadline)
 
     async def abort(self, *, timeout_ms: int | None = None) -> None:
         """Abort the transaction, so that read_committed consumers never see its records.
@@ -247,8 +269,12 @@ class Producer(Generic[SentKeyT, SentValueT]):
         abort continues in the background.
         """
         self._require_transactions()
+        deadline = self._deadline(timeout_ms)
+        self._intake.refuse_waiting(
+            failure(ErrorCode.INVALID_TXN_STATE, detail="the transaction ended while this call was waiting")
+        )
         self._sender.wake()
-        await self._require_session().abort(self._deadline(timeout_ms))
+        await self._require_session().abort(deadline)
 
     async def _abort_ignoring_errors(self) -> None:
         try:
@@ -302,15 +328,13 @@ class Producer(Generic[SentKeyT, SentValueT]):
         try:
             await self._end_transaction(timeout_ms)
             # Without a timeout, the records' own timeouts end the wait, and give them the more exact error.
-            await self._sender.flush(None if timeout_ms is None else deadline.remaining_ms())
-            # Delivery callbacks and other tasks may have sent more.
-            while self.counters.pending:
-                await self._sender.flush(deadline.remaining_ms())
+            await self._flush(None if timeout_ms is None else deadline)
+            await self._flush_all(deadline)
             await self._sender.wait_until_read(deadline.cap(EXIT_FLUSH_MS))
         except ClientError:
             # The unsent records are failed below.
             pass
         finally:
-            await self._intake.close()
-            await self._sender.stop()
+            self._intake.close()
+            self._sender.stop()
             await self._cluster.close()

@@ -8,7 +8,6 @@ Source: KIP-98 (idempotence), KIP-91 (delivery timeout), KIP-951 (leader hints).
 import asyncio
 import atexit
 import os
-from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
@@ -20,7 +19,7 @@ from client.errors import AuthenticationError, ClientError, failure, timed_out
 from client.network.client import Cluster
 from client.network.connection import Connection
 from client.network.problem_log import log
-from client.network.retry import STALE_METADATA, TRANSIENT, Deadline, backoff_ms
+from client.network.retry import STALE_METADATA, TRANSIENT, backoff_ms
 from client.producer.accumulator import Accumulator, AccumulatorSettings, Batch, ProducerId
 from client.producer.delivery import NO_OFFSET, BatchAck, Counters, Delivery
 from client.producer.transaction_session import TransactionSession
@@ -31,9 +30,10 @@ from client.producer.transactions import (
     Transactions,
 )
 from cluster.errors import ErrorCode, KafkaError
-from cluster.ids import ZERO_UUID, TopicPartition
+from cluster.ids import ZERO_UUID, TopicPartition, Uuid
 from cluster.records.compression import CompressionType
-from cluster.records.record import NewRecord
+from cluster.records.record import RecordFields
+from cluster.tasks.wakeup import Wakeup
 from cluster.wire.messages.produce import (
     PartitionProduceData,
     PartitionProduceResponse,
@@ -75,18 +75,23 @@ class Sender:
         self._outcomes: dict[int, asyncio.Future[BatchAck]] = {}
         #: For each half of a split batch, the number of that batch and its result.
         self._splits: dict[int, tuple[int, BatchAck]] = {}
-        self._buffer_waiters: deque[asyncio.Future[None]] = deque()
+        #: Called when there may be room for a waiting send.
+        self.on_room: Callable[[], None] = lambda: None
+        #: Whether a loop of sends should let the sender run now.
+        self.needs_turn = False
         self._in_flight: dict[int, int] = {}
         #: For each broker, the connection that got the last request with acks=0.
         self._unanswered: dict[int, Connection] = {}
-        self._connecting: dict[int, asyncio.Task[None]] = {}
+        self._connecting: set[int] = set()
         self._not_before_ms: dict[int, int] = {}
-        self._producer_id_task: asyncio.Task[None] | None = None
+        self._is_obtaining_id = False
         self._cluster_id: str | None = None
-        self._wake = asyncio.Event()
+        #: The id under which each topic was last written.
+        self._topic_ids: dict[str, Uuid] = {}
+        self._wake = Wakeup()
         self._batches_since_pass = 0
-        self._task: asyncio.Task[None] | None = None
-        self._is_stopped = False
+        self._job = cluster.background.job(self._run, "producer sender")
+        self._loop: asyncio.AbstractEventLoop | None = None
         self._last_error: KafkaError | None = None
         self.counters = Counters()
         cluster.subscribe(self._on_metadata)
@@ -94,6 +99,8 @@ class Sender:
 
     def _on_metadata(self) -> None:
         self._accumulator.forget_other_topics(self._cluster.metadata.topics)
+        written = {partition.topic for partition in self._accumulator.partitions}
+        self._topic_ids = {name: topic_id for name, topic_id in self._topic_ids.items() if name in written}
         self.wake()
 
     @property
@@ -101,39 +108,27 @@ class Sender:
         """The latest error that is delaying pending records, or None if there is none."""
         return None if self._accumulator.is_empty else self._last_error
 
-    def append(self, partition: TopicPartition, record: NewRecord, size_bytes: int) -> tuple[Delivery, bool]:
-        """Queue a record for which there is room. Also return whether the caller should yield to the sender."""
+    def append(self, partition: TopicPartition, record: RecordFields, size_bytes: int) -> Delivery | None:
+        """Queue a record, or return None if there is no room for it."""
         batch = self._accumulator.append_quietly(partition, record, size_bytes)
-        should_yield = False
         if batch is None:
-            self._cluster.check_loop()
+            if not self._accumulator.has_capacity(size_bytes):
+                return None
+            loop = self._start()
             batch, _, is_new, is_full = self._accumulator.append(partition, record, self._clock.now_ms(), size_bytes)
             if is_new:
-                self._outcomes[batch.number] = asyncio.get_running_loop().create_future()
+                self._outcomes[batch.number] = loop.create_future()
                 self._batches_since_pass += 1
                 self._cluster.use(partition.topic)
             pending = self._accumulator.pending_partition_count
-            should_yield = is_full or self._batches_since_pass * _PARTITIONS_PER_NEW_BATCH >= pending
-            self._start()
+            self.needs_turn = is_full or self._batches_since_pass * _PARTITIONS_PER_NEW_BATCH >= pending
             self._wake.set()
         self.counters.pending += 1
-        delivery = Delivery(self._outcomes[batch.number], partition, batch.record_count - 1, record.timestamp)
-        return delivery, should_yield
+        return Delivery(self._outcomes[batch.number], partition, batch.record_count - 1, record[2])
 
-    async def flush(self, timeout_ms: int | None) -> None:
-        """Wait until the records queued so far are acknowledged or have failed. Raises REQUEST_TIMED_OUT."""
-        outcomes = list(self._outcomes.values())
-        if not outcomes:
-            return
-        with self.without_linger():
-            timeout_s = None if timeout_ms is None else timeout_ms / 1000
-            _, pending = await asyncio.wait(outcomes, timeout=timeout_s)
-        if pending:
-            raise timed_out(
-                "flush",
-                f"{self.counters.pending} records are not acknowledged after {timeout_ms} ms",
-                "allow more time",
-            )
+    def outcomes(self) -> "list[asyncio.Future[BatchAck]]":
+        """Return a future for each batch that is neither acknowledged nor has failed."""
+        return list(self._outcomes.values())
 
     async def wait_until_read(self, timeout_ms: int) -> None:
         """Let the brokers read the requests with acks=0, because closing a connection drops its unsent bytes."""
@@ -153,17 +148,10 @@ class Sender:
         finally:
             self._accumulator.flushes -= 1
 
-    async def stop(self) -> None:
-        """End all tasks, and fail the remaining records."""
-        self._is_stopped = True
-        tasks = [task for task in (*self._connecting.values(), self._task, self._producer_id_task) if task is not None]
-        for task in tasks:
-            task.cancel()
-        # This comes first, because a second interrupt may end the waiting.
+    def stop(self) -> None:
+        """Fail the remaining records."""
+        self._job.stop()
         self._drop_all("the producer was closed")
-        await asyncio.gather(*tasks, return_exceptions=True)
-        if self.session is not None:
-            await self.session.stop()
 
     def report_unsent(self, reason: str) -> None:
         """Log the number of pending records, which are lost for `reason`. No rate limit applies."""
@@ -206,109 +194,101 @@ class Sender:
 
     # Buffer space.
 
-    def has_room(self, size_bytes: int) -> bool:
-        """Return whether a record may be appended without `wait_for_room`."""
-        return not self._buffer_waiters and self._accumulator.has_capacity(size_bytes)
+    @property
+    def free_bytes(self) -> int:
+        return self._config.buffer_memory - self._accumulator.used_bytes
 
-    async def wait_for_room(self, size_bytes: int, deadline: Deadline) -> None:
-        """Wait for buffer space. Waiters are served in arrival order."""
-        waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self._buffer_waiters.append(waiter)
-        self._accumulator.has_buffer_waiters = True
-        self._wake.set()
-        try:
-            while self._buffer_waiters[0] is not waiter or not self._accumulator.has_capacity(size_bytes):
-                async with asyncio.timeout(deadline.remaining_ms() / 1000):
-                    await waiter
-                index = self._buffer_waiters.index(waiter)
-                waiter = asyncio.get_running_loop().create_future()
-                self._buffer_waiters[index] = waiter
-        except TimeoutError:
-            raise timed_out(
-                "buffer.memory",
-                f"no buffer space for a record of {size_bytes} bytes within {self._config.max_block_ms} ms",
-                "send more slowly, raise buffer.memory, or check why the brokers do not keep up",
-            ) from None
-        finally:
-            self._buffer_waiters.remove(waiter)
-            self._accumulator.has_buffer_waiters = bool(self._buffer_waiters)
-            self._wake_next_waiter()
-
-    def _wake_next_waiter(self) -> None:
-        if self._buffer_waiters and not self._buffer_waiters[0].done():
-            self._buffer_waiters[0].set_result(None)
+    def set_buffer_waiters(self, has_waiters: bool) -> None:
+        """No batch lingers while a send waits for room."""
+        if has_waiters != self._accumulator.has_buffer_waiters:
+            self._accumulator.has_buffer_waiters = has_waiters
+            self._wake.set()
 
     # Sending batches.
 
-    def _start(self) -> None:
-        if self._task is None:
+    def _start(self) -> asyncio.AbstractEventLoop:
+        self._cluster.check_loop()
+        if self._loop is None:
+            self._loop = asyncio.get_running_loop()
             self._cluster.start_refresher()
-            self._task = asyncio.get_running_loop().create_task(self._run(), name="producer sender")
-            self._task.add_done_callback(self._on_done)
             _process_ids[self] = os.getpid()
+        self._job.start()
+        return self._loop
 
     def flush_stopped_loop(self) -> None:
         """Send the pending records if the program has left its event loop without cancelling the tasks."""
-        loop = None if self._task is None else self._task.get_loop()
+        loop = self._loop
         if loop is None or loop.is_running() or not self.counters.pending:
             return
         if not loop.is_closed():
-            with suppress(KafkaError):
-                loop.run_until_complete(self.flush(EXIT_FLUSH_MS))
+            with self.without_linger():
+                loop.run_until_complete(asyncio.wait(self.outcomes(), timeout=EXIT_FLUSH_MS / 1000))
         self.report_unsent("the program ended")
-
-    def _on_done(self, task: "asyncio.Task[None]") -> None:
-        self._task = None
-        if task.cancelled():
-            if not self._is_stopped:
-                self._drop_all("the event loop ended")
-        elif task.exception() is not None:
-            self._fail_all(
-                failure(ErrorCode.UNKNOWN_SERVER_ERROR, "producer", f"the sender task failed: {task.exception()!r}")
-            )
 
     async def _run(self) -> None:
         try:
             await self._send_until(lambda: False)
         except asyncio.CancelledError:
-            if not self._is_stopped:
+            if not self._job.has_ended:
                 # `asyncio.run` cancels all tasks when the program ends, and waits for them.
-                with self.without_linger(), suppress(TimeoutError):
-                    async with asyncio.timeout(EXIT_FLUSH_MS / 1000):
-                        await self._send_until(lambda: self._accumulator.is_empty)
+                try:
+                    with self.without_linger():
+                        async with asyncio.timeout(EXIT_FLUSH_MS / 1000):
+                            await self._send_until(lambda: self._accumulator.is_empty)
+                except TimeoutError:
+                    self._drop_all("the event loop ended")
             raise
 
     async def _send_until(self, is_done: Callable[[], bool]) -> None:
         while True:
-            self._wake.clear()
-            self._batches_since_pass = 0
             now_ms = self._clock.now_ms()
-            for batch in self._accumulator.expire(now_ms):
-                self._fail_and_report(batch, self._expiry_error(batch))
-            if self._transactions is not None:
-                self._fail_uncommittable(self._transactions)
-            self._send_ready(now_ms)
+            try:
+                self._pass(now_ms)
+            except Exception as error:
+                self._fail_all(
+                    failure(ErrorCode.UNKNOWN_SERVER_ERROR, "producer", f"the sender task failed: {error!r}")
+                )
             if is_done():
                 return
-            event_ms = self._accumulator.next_event_ms(now_ms)
-            try:
-                async with asyncio.timeout(None if event_ms is None else max(0, event_ms - now_ms) / 1000):
-                    await self._wake.wait()
-            except TimeoutError:
-                pass
+            if (event_ms := self._accumulator.next_event_ms(now_ms)) is None:
+                await self._wake.wait()
+            else:
+                await self._wake.wait_at_most(self._clock, event_ms - now_ms)
+
+    def _pass(self, now_ms: int) -> None:
+        self._batches_since_pass, self.needs_turn = 0, False
+        if not self._accumulator.is_empty:
+            self._cluster.background.check()
+        for batch in self._accumulator.expire(now_ms):
+            self._fail_and_report(batch, self._expiry_error(batch))
+        if self._transactions is not None:
+            self._fail_uncommittable(self._transactions)
+        self.on_room()
+        self._send_ready(now_ms)
 
     def wake(self) -> None:
         self._wake.set()
 
-    def _check_cluster_id(self) -> None:
-        """A new cluster gives the same producer id to another producer, whose batches ours would seem to repeat."""
-        previous = self._cluster_id
-        self._cluster_id = self._cluster.metadata.cluster_id or previous
-        if previous not in (None, self._cluster_id):
-            self._accumulator.forget_producer_id()
+    def _check_ids(self) -> None:
+        """A new cluster gives the same producer id to another producer, whose batches ours would seem to repeat.
+
+        If it was given the old cluster's id, only the ids of its topics show that it is new.
+        """
+        metadata, previous, recreated = self._cluster.metadata, self._cluster_id, set()
+        self._cluster_id = metadata.cluster_id or previous
+        for name in self._accumulator.pending_topics():
+            topic = metadata.topics.get(name)
+            if topic is not None and self._topic_ids.setdefault(name, topic.topic_id) != topic.topic_id:
+                self._topic_ids[name] = topic.topic_id
+                recreated.add(name)
+        is_new_cluster = previous not in (None, self._cluster_id)
+        if is_new_cluster or recreated:
+            self._accumulator.forget_producer_id(None if is_new_cluster else recreated)
+            if self.session is not None:
+                self._cluster.background.start(self.session.find_coordinator, "transaction coordinator")
 
     def _send_ready(self, now_ms: int) -> None:
-        self._check_cluster_id()
+        self._check_ids()
         if self._accumulator.needs_producer_id:
             self._request_producer_id()
             return
@@ -389,9 +369,8 @@ class Sender:
         not_before_ms = self._not_before_ms.get(node_id, 0)
         if now_ms < not_before_ms:
             return
-        task = asyncio.get_running_loop().create_task(self._connect(node_id), name=f"producer to broker {node_id}")
-        self._connecting[node_id] = task
-        task.add_done_callback(partial(self._on_connect_done, node_id))
+        self._connecting.add(node_id)
+        self._cluster.background.start(partial(self._connect, node_id), f"producer to broker {node_id}")
 
     async def _connect(self, node_id: int) -> None:
         try:
@@ -405,9 +384,7 @@ class Sender:
             self._last_error = error
             self._cluster.request_refresh()
             self._back_off(node_id)
-
-    def _on_connect_done(self, node_id: int, _task: "asyncio.Task[None]") -> None:
-        del self._connecting[node_id]
+        self._connecting.remove(node_id)
         self._wake.set()
 
     def _back_off(self, node_id: int) -> None:
@@ -428,15 +405,9 @@ class Sender:
             self._fail_and_report(batch, error)
 
     def _request_producer_id(self) -> None:
-        if self._producer_id_task is None and not self._accumulator.is_empty:
-            self._producer_id_task = asyncio.get_running_loop().create_task(
-                self._obtain_producer_id(), name="producer id"
-            )
-            self._producer_id_task.add_done_callback(self._on_producer_id_done)
-
-    def _on_producer_id_done(self, _task: "asyncio.Task[None]") -> None:
-        self._producer_id_task = None
-        self._wake.set()
+        if not self._is_obtaining_id and not self._accumulator.is_empty:
+            self._is_obtaining_id = True
+            self._cluster.background.start(self._obtain_producer_id, "producer id")
 
     async def _obtain_producer_id(self) -> None:
         async def attempt() -> ProducerId:
@@ -458,6 +429,8 @@ class Sender:
             )
         except KafkaError as error:
             self._fail_all(error)
+        self._is_obtaining_id = False
+        self._wake.set()
 
     # Handling responses.
 
@@ -546,11 +519,12 @@ class Sender:
             self.counters.pending -= batch.record_count
             self.counters.acknowledged += batch.record_count
             self._complete_splits(batch.number)
-        self._wake_next_waiter()
-        self._wake_session_if_drained()
+        self._on_batch_ended()
 
-    def _wake_session_if_drained(self) -> None:
-        """Wake the transaction session once no records are pending, as a commit or abort waits for that."""
+    def _on_batch_ended(self) -> None:
+        """Wake what waits for room, and a commit or abort, which waits until no records are pending."""
+        if self._accumulator.has_buffer_waiters:
+            self._wake.set()
         if self.session is not None and self._accumulator.is_empty:
             self.session.wake()
 
@@ -583,8 +557,7 @@ class Sender:
             self.counters.failed += batch.record_count
             self._complete_splits(batch.number)
             self.counters.first_error = self.counters.first_error or error
-        self._wake_next_waiter()
-        self._wake_session_if_drained()
+        self._on_batch_ended()
 
     def _fail_all(self, error: KafkaError) -> None:
         for batch in self._accumulator.drop_all():

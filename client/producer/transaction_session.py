@@ -6,9 +6,10 @@ result. `Transactions` makes all decisions.
 
 import asyncio
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, Final
 
-from client.errors import timed_out
+from client.errors import closed_error, disconnected, timed_out
 from client.group.coordinator import GROUP_KEY, TRANSACTION_KEY, CoordinatorAddress
 from client.network.client import Cluster
 from client.network.retry import Deadline
@@ -47,11 +48,9 @@ class TransactionSession:
         self._group: tuple[str, CoordinatorAddress] | None = None
         self._wake = asyncio.Event()
         self._changed = asyncio.Event()
-        self._task: asyncio.Task[None] | None = None
+        self._job = cluster.background.job(self._run, "producer transactions")
         #: The transaction state at the last notification of waiters.
         self._notified_state = transactions.observable_state
-        #: An unexpected exception from the background task, which is raised to waiters.
-        self._crash: BaseException | None = None
 
     async def begin(self, deadline: Deadline) -> None:
         """Open a transaction, waiting until that is possible. Raises KafkaError."""
@@ -85,8 +84,9 @@ class TransactionSession:
 
     async def wait_for_change(self, deadline: Deadline, reason: str, advice: str) -> None:
         """Wait for the next state change. At the deadline, raises ClientError(REQUEST_TIMED_OUT) with `reason`."""
-        if self._crash is not None:
-            raise self._crash
+        self._cluster.background.check()
+        if self._job.has_ended:
+            raise closed_error("producer")
         self.wake()
         changed = self._changed
         try:
@@ -102,26 +102,18 @@ class TransactionSession:
             raise timed_out(
                 self._transactional_id, f"{reason} after {deadline.timeout_ms} ms{cause}", advice
             ) from last_retriable_error
-        if self._crash is not None:
-            raise self._crash
 
     def wake(self) -> None:
         """Wake the task, starting it if necessary, so that it checks for a request to send."""
-        if self._task is None:
-            self._task = asyncio.get_running_loop().create_task(self._run(), name="producer transactions")
-            self._task.add_done_callback(self._on_done)
+        self._job.start()
         self._wake.set()
 
-    async def stop(self) -> None:
-        """Stop the task without notifying the coordinator. Idempotent."""
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.gather(self._task, return_exceptions=True)
-
-    def _on_done(self, task: "asyncio.Task[None]") -> None:
-        if not task.cancelled():
-            self._crash = task.exception()
-            self._notify_waiters()
+    async def find_coordinator(self) -> None:
+        """Look the coordinator up again. A new cluster has none until then, and makes our records wait for one."""
+        self._coordinator.invalidate()
+        deadline = self._cluster.deadline()
+        with suppress(KafkaError):
+            await self._cluster.retrying(lambda: self._coordinator.connection(deadline), deadline)
 
     def _notify_waiters(self) -> None:
         self._notified_state = self._transactions.observable_state
@@ -130,6 +122,12 @@ class TransactionSession:
         self._notify()
 
     async def _run(self) -> None:
+        try:
+            await self._send_requests()
+        finally:
+            self._notify_waiters()
+
+    async def _send_requests(self) -> None:
         while True:
             self._wake.clear()
             now_ms = self._clock.now_ms()
@@ -162,6 +160,10 @@ class TransactionSession:
             )
         except KafkaError as error:
             response = error
+        except BaseException:
+            interruption = disconnected(self._transactional_id, "the request was interrupted")
+            self._transactions.on_response(interruption, self._clock.now_ms(), was_sent=was_sent)
+            raise
         if self._transactions.on_response(response, self._clock.now_ms(), was_sent=was_sent):
             coordinator.invalidate()
         self._notify_waiters()

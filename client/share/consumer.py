@@ -48,7 +48,9 @@ class ShareConsumer(Generic[KeyT, ValueT]):
         self._membership = ShareMembership(self._cluster, self._config, member_id, self._reassign, self._report)
         self._fetch_loop = ShareFetchLoop(self._cluster, self._config, member_id, decoder, self._notify, self._report)
         self._cluster.subscribe(self._reassign)
-        self._heartbeats: asyncio.Task[None] | None = None
+        self._heartbeats = self._cluster.background.job(self._membership.run, "share group heartbeats")
+        #: None until the first subscription.
+        self._loop: asyncio.AbstractEventLoop | None = None
         #: One event for each call that waits for a change.
         self._waiting: list[asyncio.Event] = []
         #: The error for the next `poll`.
@@ -82,9 +84,7 @@ class ShareConsumer(Generic[KeyT, ValueT]):
         self._missing_topics.watch(())
         self._notify()
         try:
-            if self._heartbeats is not None:
-                self._heartbeats.cancel()
-                await asyncio.gather(self._heartbeats, return_exceptions=True)
+            self._heartbeats.stop()
             await self._fetch_loop.close(deadline)
             await self._membership.leave(deadline)
         finally:
@@ -107,8 +107,8 @@ class ShareConsumer(Generic[KeyT, ValueT]):
         self._cluster.start_refresher()
         self._cluster.request_refresh()
         self._membership.subscribe(names)
-        if self._heartbeats is None:
-            self._heartbeats = asyncio.create_task(self._membership.run(), name="share group heartbeats")
+        self._loop = asyncio.get_running_loop()
+        self._heartbeats.start()
 
     def stop(self) -> None:
         """End iteration after the current record, which can still be acknowledged. `poll` then returns no records.
@@ -116,9 +116,9 @@ class ShareConsumer(Generic[KeyT, ValueT]):
         Any thread and any signal handler may call it.
         """
         self._is_stopped = True
-        if self._heartbeats is not None:
+        if self._loop is not None:
             with suppress(RuntimeError):
-                self._heartbeats.get_loop().call_soon_threadsafe(self._notify)
+                self._loop.call_soon_threadsafe(self._notify)
 
     @property
     def is_stopped(self) -> bool:
@@ -163,12 +163,14 @@ class ShareConsumer(Generic[KeyT, ValueT]):
         return record
 
     async def _poll(self, deadline: Deadline, records_max: int, fetch_max: int) -> list[ShareRecord[KeyT, ValueT]]:
-        if self._heartbeats is None:
+        if self._loop is None:
             raise ValueError("the share consumer has no topics: call subscribe first")
+        if self._fetch_loop.buffer:
+            await self._cluster.background.let_run()
         self._poll_count += 1
         try:
             while not self._is_stopped:
-                self._raise_error(self._heartbeats)
+                self._raise_error()
                 if records := self._fetch_loop.take(records_max, is_only_caller=self._poll_count == 1):
                     return records
                 self._fetch_loop.want(fetch_max)
@@ -189,6 +191,7 @@ class ShareConsumer(Generic[KeyT, ValueT]):
         """
         deadline = self._cluster.deadline(timeout_ms)
         while self._fetch_loop.is_acknowledging() and self._fetch_loop.acknowledge_error is None:
+            self._cluster.background.check()
             self._fetch_loop.send_acknowledgements()
             if not await self._wait(deadline):
                 raise timed_out(self._config.group_id, "the acknowledgements were not confirmed in time")
@@ -226,10 +229,8 @@ class ShareConsumer(Generic[KeyT, ValueT]):
         self._error = error
         self._notify()
 
-    def _raise_error(self, heartbeats: "asyncio.Task[None]") -> None:
-        if heartbeats.done():
-            heartbeats.result()
-        self._fetch_loop.raise_if_crashed()
+    def _raise_error(self) -> None:
+        self._cluster.background.check()
         error, self._error = self._cluster.take_auth_error() or self._error, None
         if error is not None:
             raise error

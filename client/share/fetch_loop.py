@@ -14,7 +14,8 @@ from typing import Any, Final
 
 from client.config import ShareConsumerConfig
 from client.consumer.decoder import RecordDecoder
-from client.errors import failure, timed_out
+from client.errors import disconnected, failure, timed_out
+from client.network.background import Job
 from client.network.client import Channel, Cluster
 from client.network.connection import Connection
 from client.network.retry import TRANSIENT_OR_UNKNOWN_TOPIC, Deadline
@@ -91,7 +92,7 @@ class ShareFetchLoop:
         self._on_change = on_change
         self._on_error = on_error
         self._brokers: dict[int, _Broker] = {}
-        self._tasks: list[asyncio.Task[None]] = []
+        self._jobs: list[Job] = []
         self.buffer = RecordBuffer(config.max_poll_records)
         #: The most records that a waiting `poll` wants, or 0 if none is waiting.
         self._wanted = 0
@@ -117,7 +118,9 @@ class ShareFetchLoop:
                 by_leader.setdefault(leader.node_id, []).append(key)
         for node_id in sorted(by_leader.keys() - self._brokers.keys()):
             broker = self._brokers[node_id] = _Broker(node_id, ShareSession(self._config, self._member_id), Wakeup())
-            self._tasks.append(asyncio.create_task(self._run(broker), name=f"share session with broker {node_id}"))
+            self._jobs.append(
+                self._cluster.background.start(partial(self._run, broker), f"share session with broker {node_id}")
+            )
         for broker in self._brokers.values():
             broker.partitions = by_leader.get(broker.node_id, ())
             broker.wakeup.set()
@@ -179,12 +182,6 @@ class ShareFetchLoop:
             if broker.is_acknowledging or broker.session.has_unsent:
                 self._end_fetch(broker)
 
-    def raise_if_crashed(self) -> None:
-        """Raise the exception of a task that a bug has ended."""
-        for task in self._tasks:
-            if task.done():
-                task.result()
-
     async def close(self, deadline: Deadline) -> None:
         """Send the remaining acknowledgements and close the sessions, which releases all other records."""
         self._drain_threads()
@@ -193,12 +190,13 @@ class ShareFetchLoop:
             self._end_fetch(broker)
         self._wake_brokers()
         try:
-            if self._tasks:
-                await asyncio.wait(self._tasks, timeout=deadline.remaining_ms() / 1000)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(deadline.remaining_ms() / 1000):
+                    for job in self._jobs:
+                        await job.wait()
         finally:
-            for task in self._tasks:
-                task.cancel()
-            await asyncio.gather(*self._tasks, return_exceptions=True)
+            for job in self._jobs:
+                job.stop()
             for broker in self._brokers.values():
                 if not broker.session.is_lost:
                     self._end_session(broker, timed_out(self._config.group_id, "the consumer was closed"))
@@ -207,6 +205,11 @@ class ShareFetchLoop:
 
     async def _run(self, broker: _Broker) -> None:
         backoff = self._cluster.backoff()
+        # The job may have been cancelled during a request, whose response it has missed.
+        if broker.is_acknowledging:
+            self._on_acknowledge_error(disconnected(self._config.group_id, "the request was interrupted"))
+        broker.is_acknowledging = broker.is_releasing = False
+        self._on_change()
         while not self._is_closing:
             try:
                 await self._step(broker)

@@ -19,6 +19,7 @@ from client.consumer.subscription import (
     listener_error,
     maybe_await,
 )
+from client.consumer.workers import ThreadWorker, calling_thread
 from client.group.membership import Identity
 from client.serializers import AnyDeserializer, KeyT, ValueT
 from client.sync.facade import Facade, blocking, on_loop
@@ -75,18 +76,23 @@ class Consumer(Facade[consumer.Consumer[KeyT, ValueT]], Generic[KeyT, ValueT]):
     def __exit__(
         self, exc_type: type[BaseException] | None, exc: BaseException | None, traceback: TracebackType | None
     ) -> None:
-        self._client._on_block_left(exc)
+        if exc is not None:
+            self._doubt_last_records()
         self.close()
+
+    def _doubt_last_records(self) -> None:
+        if not self._is_inherited:
+            self._thread.call_soon(self._client._progress.on_failure)
 
     def close(self, *, timeout_ms: int = 30_000) -> None:
         """See `blumfeld.Consumer.close`."""
         check_timeout(timeout_ms)
         self._check_not_in_listener("close")
-        self._close(lambda inner: inner.close(timeout_ms=timeout_ms))
+        self._close(lambda inner: inner._close(calling_thread(), timeout_ms))
 
     def _close_dropped(self) -> None:
         # The program may still be working on the last records, and expects no call of its listener.
-        self._client._ready.put_back()
+        self._doubt_last_records()
         self._client._listener = RebalanceListener()
         self.close()
 
@@ -137,13 +143,22 @@ class Consumer(Facade[consumer.Consumer[KeyT, ValueT]], Generic[KeyT, ValueT]):
         """See `blumfeld.Consumer.unsubscribe`."""
         self._check_not_in_listener("unsubscribe")
         inner = self._inner
-        self._thread.wait(inner.unsubscribe(timeout_ms=timeout_ms))
+        self._thread.wait(inner._unsubscribe(calling_thread(), timeout_ms))
 
     def poll(self, timeout_ms: int = 0, *, max_records: int | None = None) -> list[ConsumerRecord[KeyT, ValueT]]:
         """See `blumfeld.Consumer.poll`."""
-        self._check_not_in_listener("poll")
         inner = self._inner
-        return inner._ready.take(self._thread.wait(inner._fill(timeout_ms, max_records)))
+        records_max = self._fill(inner, timeout_ms, max_records)
+        try:
+            return inner._ready.take(records_max)
+        except BaseException:
+            inner._ready.put_back()
+            raise
+
+    def _fill(self, inner: consumer.Consumer[KeyT, ValueT], timeout_ms: int | None, max_records: int | None) -> int:
+        self._check_not_in_listener("poll")
+        inner._progress.on_request(ThreadWorker(), inner._clock.now_ms())
+        return self._thread.wait(inner._fill(timeout_ms, max_records))
 
     def getmany(
         self, timeout_ms: int = 0, *, max_records: int | None = None
@@ -157,14 +172,19 @@ class Consumer(Facade[consumer.Consumer[KeyT, ValueT]], Generic[KeyT, ValueT]):
     def __next__(self) -> ConsumerRecord[KeyT, ValueT]:
         # This runs for each record, and `_inner` costs two more calls.
         inner = self._client if self._process_id == os.getpid() else self._inner
-        may_take = not inner._is_poll_due()
+        ready = inner._ready
+        ready.in_hand = ()
+        may_take = inner._clock.now_ms() < inner._poll_due_ms
         # In a forked child, `close` stops only the facade.
-        while not inner._closed and not inner._is_stopped and not self._thread.is_stopped:
-            if may_take and (record := inner._ready.take_one()) is not None:
-                return record
-            self._check_not_in_listener("poll")
+        while not inner._is_stopped and not self._thread.is_stopped:
             try:
-                self._thread.wait(inner._fill(None, None))
+                if may_take and (record := ready.take_one()) is not None:
+                    return record
+            except BaseException:
+                ready.put_back()
+                raise
+            try:
+                self._fill(inner, None, None)
             except ValueError:
                 if not inner._closed:
                     raise

@@ -8,17 +8,17 @@ import socket
 import sys
 import threading
 from collections.abc import Callable, Coroutine
-from concurrent.futures import CancelledError, Future
 from contextlib import suppress
 from contextvars import ContextVar
-from functools import cache
-from typing import Any, Final, TypeAlias, TypeVar
+from functools import cache, partial
+from typing import Any, Final, Generic, TypeAlias, TypeVar
 
 from client.errors import closed_error
 from client.network.problem_log import log
 from client.sync.log_relay import muted, relay, relay_calling_handlers, relay_client_loggers
 from client.threads import start_on
 from cluster.host.steady_clock import SteadyEventLoop
+from cluster.net.failures import discard_outcome
 
 ResultT = TypeVar("ResultT")
 
@@ -80,6 +80,31 @@ def _threads_are_greenlets() -> bool:
     )
 
 
+class _Call(Generic[ResultT]):
+    """A coroutine for which a thread waits. It has no lock, which an interrupt of that thread could leave held."""
+
+    def __init__(self, work: Coroutine[Any, Any, ResultT], mailbox: _Mailbox) -> None:
+        self._work = work
+        self.mailbox = mailbox
+        self.task: asyncio.Task[ResultT] | None = None
+
+    def start(self) -> None:
+        _mailbox.set(self.mailbox)
+        self.task = asyncio.create_task(self._work)
+        self.task.add_done_callback(self._on_done)
+
+    def _on_done(self, task: "asyncio.Task[ResultT]") -> None:
+        # The thread may have stopped waiting.
+        discard_outcome(task)
+        self.mailbox.put(None)
+
+    def cancel(self) -> None:
+        if self.task is None:
+            self._work.close()
+        else:
+            self.task.cancel()
+
+
 class LoopThread:
     """`client` names the owner in errors. After `stop`, every call raises ValueError."""
 
@@ -88,7 +113,7 @@ class LoopThread:
         self._process_id = os.getpid()
         self._is_shared = _threads_are_greenlets()
         self.loop, self._thread = _start_shared(self._process_id) if self._is_shared else _start(f"{client} client")
-        self._calls: set[Future[Any]] = set()
+        self._calls: set[_Call[Any]] = set()
         self.is_stopped = False
 
     @property
@@ -108,38 +133,30 @@ class LoopThread:
 
     def wait(self, work: Coroutine[Any, Any, ResultT]) -> ResultT:
         """Run a coroutine on the loop and return its result. An interrupt of the calling thread cancels it."""
-        relay_calling_handlers()
-        # SimpleQueue is faster, but waits in C, which would stop all greenlets.
-        mailbox: _Mailbox = queue.Queue() if self._is_shared else queue.SimpleQueue()
-        future = self._submit(work, mailbox)
-        try:
-            future.add_done_callback(lambda _: mailbox.put(None))
-            self._calls.add(future)
-            if self.is_stopped:
-                future.cancel()
-            while (job := mailbox.get()) is not None:
-                job()
-            return future.result()
-        except CancelledError:
-            raise closed_error(self._client) from None
-        finally:
-            future.cancel()
-            self._calls.discard(future)
-
-    def _submit(self, work: Coroutine[Any, Any, ResultT], mailbox: _Mailbox) -> "Future[ResultT]":
         if self.is_stopped or self.is_current:
             work.close()
             if not self.is_stopped:
                 self.check_may_block("a blocking call")
             raise closed_error(self._client)
-        # The task gets a copy of this thread's context.
-        token = _mailbox.set(mailbox)
+        relay_calling_handlers()
+        # SimpleQueue is faster, but waits in C, which would stop all greenlets.
+        call = _Call(work, queue.Queue() if self._is_shared else queue.SimpleQueue())
         try:
-            return start_on(self.loop, work)
-        except RuntimeError:
-            raise closed_error(self._client) from None
+            self._calls.add(call)
+            # The task gets a copy of this thread's context.
+            self.call_soon(call.start)
+            while not self.is_stopped and (job := call.mailbox.get()) is not None:
+                job()
+            if call.task is None or not call.task.done() or call.task.cancelled():
+                raise closed_error(self._client)
+        except BaseException:
+            self.call_soon(call.cancel)
+            if call.task is None and self.loop.is_closed():
+                work.close()
+            raise
         finally:
-            _mailbox.reset(token)
+            self._calls.discard(call)
+        return call.task.result()
 
     def call(self, work: Callable[[], ResultT]) -> ResultT:
         """Run a function that does not wait on the loop, and return its result."""
@@ -160,7 +177,7 @@ class LoopThread:
             return
         self.is_stopped = True
         for call in self._calls.copy():
-            call.cancel()
+            call.mailbox.put(None)
         if not self._is_shared:
             start_on(self.loop, _end_loop())
             self._thread.join()
@@ -177,14 +194,18 @@ async def _end_loop() -> None:
 
 async def in_calling_thread(work: Callable[[], ResultT]) -> ResultT:
     """Run a function in the thread that waits for the current task in `LoopThread.wait`. It may call `wait` too."""
-    outcome: Future[ResultT] = Future()
+    loop = asyncio.get_running_loop()
+    outcome: asyncio.Future[ResultT] = loop.create_future()
 
     def job() -> None:
-        if outcome.set_running_or_notify_cancel():
-            try:
-                outcome.set_result(work())
-            except Exception as error:
-                outcome.set_exception(error)
+        if outcome.done():
+            return
+        try:
+            report = partial(outcome.set_result, work())
+        except Exception as error:
+            report = partial(outcome.set_exception, error)
+        with suppress(RuntimeError):
+            loop.call_soon_threadsafe(lambda: outcome.done() or report())
 
     _mailbox.get().put(job)
-    return await asyncio.wrap_future(outcome)
+    return await outcome

@@ -1,6 +1,6 @@
-/* Writing and reading single records in C. record.py is the reference, and test_codec.py checks that both agree.
+/* Writing and reading single records in C. Each function has a reference in Python; test_codec.py compares them.
  *
- * Both functions decline what is unusual or malformed. The reference then handles it, or produces the error message.
+ * The functions decline what is unusual or malformed. The reference then handles it, or produces the error message.
  * The bytes come from brokers: every read is checked against the end of the record first.
  */
 #include "../_python.h"
@@ -10,6 +10,118 @@
 #include <string.h>
 
 #include "_reader.h"
+
+/* Move `item`, which may be NULL, into a new tuple. */
+static inline bool put(PyObject *tuple, Py_ssize_t index, PyObject *item)
+{
+    return item && PyTuple_SetItem(tuple, index, item) == 0;
+}
+
+/* Spare the garbage collector a finished tuple of immutable values, which cannot be part of a cycle. */
+static inline PyObject *untracked(PyObject *tuple)
+{
+    if (tuple && PyTuple_Size(tuple))
+        PyObject_GC_UnTrack(tuple);
+    return tuple;
+}
+
+/* Preparing a producer's record. A function returns NULL to decline, and adds its bytes to `size`. */
+
+/* As in client/producer/accumulator.py. */
+enum { RECORD_OVERHEAD_MAX = 32, HEADER_OVERHEAD_MAX = 10 };
+
+static PyObject *prepare_field(PyObject *given, Py_ssize_t *size)
+{
+    if (given == Py_None)
+        return Py_NewRef(given);
+    PyObject *field = PyBytes_CheckExact(given) ? Py_NewRef(given)
+        : PyUnicode_CheckExact(given)           ? PyUnicode_AsUTF8String(given)
+                                                : NULL;
+    if (field)
+        *size += PyBytes_Size(field);
+    return field;
+}
+
+static PyObject *prepare_header(PyObject *given, Py_ssize_t *size)
+{
+    if (!PyTuple_CheckExact(given) || PyTuple_Size(given) != 2)
+        return NULL;
+    PyObject *name = PyTuple_GetItem(given, 0), *value = PyTuple_GetItem(given, 1), *field;
+    Py_ssize_t name_size;
+    if (!PyUnicode_CheckExact(name) || !PyUnicode_AsUTF8AndSize(name, &name_size)
+        || !(field = prepare_field(value, size)))
+        return NULL;
+    *size += HEADER_OVERHEAD_MAX + name_size;
+    PyObject *header = field == value ? Py_NewRef(given) : untracked(PyTuple_Pack(2, name, field));
+    Py_DECREF(field);
+    return header;
+}
+
+static PyObject *prepare_headers(PyObject *given, Py_ssize_t *size)
+{
+    PyObject *items = PyDict_CheckExact(given)                  ? PyDict_Items(given)
+        : PyList_CheckExact(given) || PyTuple_CheckExact(given) ? Py_NewRef(given)
+                                                                : NULL;
+    if (!items)
+        return NULL;
+    Py_ssize_t count = PySequence_Size(items);
+    PyObject *headers = PyTuple_New(count);
+    for (Py_ssize_t index = 0; headers && index < count; index++) {
+        /* This checks the index and owns the item, because a finalizer or another thread may change a list. */
+        PyObject *item = PySequence_GetItem(items, index);
+        if (!item || !put(headers, index, prepare_header(item, size)))
+            Py_CLEAR(headers);
+        Py_XDECREF(item);
+    }
+    Py_DECREF(items);
+    return untracked(headers);
+}
+
+static PyObject *prepare_record(PyObject *module, PyObject *const *arguments, Py_ssize_t count)
+{
+    if (count != 4)
+        return PyErr_Format(PyExc_TypeError, "prepare_record() takes key, value, timestamp and headers");
+    Py_ssize_t size = RECORD_OVERHEAD_MAX;
+    PyObject *result = PyTuple_New(2), *record;
+    if (result && put(result, 0, record = PyTuple_New(4)) && put(record, 0, prepare_field(arguments[0], &size))
+        && put(record, 1, prepare_field(arguments[1], &size)) && put(record, 2, Py_NewRef(arguments[2]))
+        && put(record, 3, prepare_headers(arguments[3], &size)) && put(result, 1, PyLong_FromSsize_t(size))) {
+        untracked(record);
+        return result;
+    }
+    Py_XDECREF(result);
+    PyErr_Clear();
+    return Py_NewRef(Py_None);
+}
+
+static inline uint32_t little_endian(const uint8_t *data, Py_ssize_t size)
+{
+    uint32_t word = 0;
+    while (size--)
+        word = word << 8 | data[size];
+    return word;
+}
+
+/* The murmur2 hash, as in client/producer/partitioner.py. */
+static PyObject *hash_key(PyObject *module, PyObject *key)
+{
+    const uint32_t multiplier = 0x5BD1E995;
+    Py_buffer view;
+    if (PyObject_GetBuffer(key, &view, PyBUF_SIMPLE) < 0)
+        return NULL;
+    const uint8_t *data = view.buf;
+    Py_ssize_t left = view.len;
+    uint32_t hash = 0x9747B28C ^ (uint32_t)left;
+    for (; left >= 4; data += 4, left -= 4) {
+        uint32_t word = little_endian(data, 4) * multiplier;
+        hash = (hash * multiplier) ^ ((word ^ word >> 24) * multiplier);
+    }
+    if (left)
+        hash = (hash ^ little_endian(data, left)) * multiplier;
+    hash = (hash ^ hash >> 13) * multiplier;
+    PyBuffer_Release(&view);
+    return PyLong_FromUnsignedLong((hash ^ hash >> 15) & 0x7FFFFFFF);
+}
 
 /* Writing. Each record is written twice: first without a buffer, to check its types and to measure it. */
 
@@ -139,12 +251,6 @@ static inline PyObject *read_delta(Reader *reader, int64_t base)
     return PyLong_FromLongLong(base + delta);
 }
 
-/* Move `item`, which may be NULL, into a new tuple. */
-static inline bool put(PyObject *tuple, Py_ssize_t index, PyObject *item)
-{
-    return item && PyTuple_SetItem(tuple, index, item) == 0;
-}
-
 static PyObject *read_header(Reader *reader)
 {
     const char *name;
@@ -154,7 +260,7 @@ static PyObject *read_header(Reader *reader)
     PyObject *header = PyTuple_New(2);
     if (header && put(header, 0, PyUnicode_DecodeUTF8(name, (Py_ssize_t)size, "replace"))
         && put(header, 1, read_field(reader)))
-        return header;
+        return untracked(header);
     Py_XDECREF(header);
     return NULL;
 }
@@ -169,7 +275,7 @@ static PyObject *read_headers(Reader *reader)
     for (Py_ssize_t index = 0; headers && index < count; index++)
         if (!put(headers, index, read_header(reader)))
             Py_CLEAR(headers);
-    return headers;
+    return untracked(headers);
 }
 
 static bool read_fields(Reader record, const Batch *batch, PyObject *fields)
@@ -201,7 +307,7 @@ static bool read_all(Reader payload, const Batch *batch, PyObject *records)
         is_valid = read_span(&payload, &body, &size) && size > 0
             && read_fields((Reader){(const uint8_t *)body, payload.at}, batch, fields)
             && (record = new_tuple(Py_TYPE(batch->template), arguments, NULL))
-            && PyList_SetItem(records, index, record) == 0;
+            && PyList_SetItem(records, index, untracked(record)) == 0;
     }
     Py_XDECREF(arguments);
     return is_valid && payload.at == payload.end;
@@ -233,6 +339,9 @@ static PyObject *read_payload(PyObject *module, PyObject *arguments)
 }
 
 static PyMethodDef functions[] = {
+    {"prepare_record", (PyCFunction)(void (*)(void))prepare_record, METH_FASTCALL,
+     "A record's immutable fields and an upper bound on its size; None if a field has an unusual type."},
+    {"hash_key", hash_key, METH_O, "The murmur2 hash of a key, without its sign bit."},
     {"append_record", (PyCFunction)(void (*)(void))append_record, METH_FASTCALL,
      "Append a record to a payload. Return False, changing nothing, if a field has an unusual type."},
     {"read_payload", read_payload, METH_VARARGS, "The records of a payload; None if it is empty or malformed."},

@@ -1,9 +1,14 @@
 from typing import TypeVar
 
+from cluster.records.record import RecordFields
 from cluster.seams import Buffer
 
 RecordT = TypeVar("RecordT", bound=tuple[object, ...])
 
+def prepare_record(
+    key: object, value: object, timestamp: int, headers: object, /
+) -> tuple[RecordFields, int] | None: ...
+def hash_key(key: bytes, /) -> int: ...
 def append_record(
     payload: bytearray, timestamp_delta: int, offset_delta: int, key: object, value: object, headers: object, /
 ) -> bool: ...

@@ -29,6 +29,8 @@ DECOMPRESSED_SIZE_MAX: Final = 128 * 1024 * 1024
 RECORD_SIZE_MIN: Final = 7
 
 Headers = tuple[tuple[str, bytes | None], ...]
+#: A `NewRecord`, or a plain tuple of its fields.
+RecordFields = tuple[bytes | None, bytes | None, int, Headers]
 
 
 class Record(NamedTuple):
@@ -257,7 +259,7 @@ class BatchBuilder:
         """The current uncompressed size of the batch."""
         return batch.HEADER_SIZE + len(self._payload)
 
-    def append(self, record: NewRecord) -> int:
+    def append(self, record: RecordFields) -> int:
         """Append a record, and return the new `size_bytes`. Its offset delta is its index in the batch."""
         key, value, timestamp, headers = record
         index = self.record_count

@@ -18,7 +18,7 @@ from client.consumer.subscription import RebalanceListener
 from client.network.client import Cluster
 from client.offsets import OffsetAndMetadata
 from cluster.errors import ErrorCode, KafkaError
-from cluster.ids import TopicPartition, Uuid
+from cluster.ids import ZERO_UUID, TopicPartition, Uuid
 from cluster.metadata.linear_patterns import LinearPattern
 from tools.rest.errors import Code, RestError
 from tools.rest.reader import Reader
@@ -50,8 +50,9 @@ class Instance(RebalanceListener):
         self.consumer = consumer
         self._cluster = cluster
         self._config = config
-        self._topic_ids: dict[str, Uuid] = {}
-        cluster.subscribe(self._on_metadata)
+        #: The topic of the last records sent, in which the caller means the offsets that it names.
+        self._sent_topic_ids: dict[TopicPartition, Uuid] = {}
+        consumer._progress.on_recreated = self._on_recreated
         self.reader = Reader(consumer)
         self.rendering = rendering
         self.timeout_ms = timeout_ms
@@ -86,18 +87,10 @@ class Instance(RebalanceListener):
         self.lock = asyncio.Lock()
         self.used_s = time.monotonic()
 
-    def _on_metadata(self) -> None:
-        """Start again in a topic that was created anew, in which the old offsets would pass over records."""
-        ids = {name: each.topic_id for name, each in self._cluster.metadata.topics.items()}
-        assignment = self.consumer.assignment
-        known = {each.topic: self._topic_ids[each.topic] for each in assignment if each.topic in self._topic_ids}
-        self._topic_ids = known | ids
-        if anew := [
-            each for each in assignment if each.topic in known and known[each.topic] != self._topic_ids[each.topic]
-        ]:
-            self._forget(anew)
-            self.consumer.seek_to_beginning(*anew)
-            self._committed, self._due = {}, {}
+    def _on_recreated(self, partitions: list[TopicPartition]) -> None:
+        self._forget(partitions)
+        self.consumer.seek_to_beginning(*partitions)
+        self._committed, self._due = {}, {}
 
     # Choosing partitions and positions.
 
@@ -144,6 +137,7 @@ class Instance(RebalanceListener):
         self._forget(offsets)
         for partition, offset in offsets.items():
             self.consumer.seek(partition, offset)
+            self._sent_topic_ids.pop(partition, None)
 
     def _forget(self, partitions: Collection[TopicPartition]) -> None:
         self.reader.forget(partitions)
@@ -206,13 +200,16 @@ class Instance(RebalanceListener):
         self._work_done.clear()
         self._work_began_s, self._given_up = time.monotonic(), set()
         sent: Sequence[ConsumerRecord] = ()
+        topic_ids = self.consumer._progress.read_topic_ids.copy()
         try:
             sent = await send(self.reader.pending)
         finally:
             if not sent:
                 self._work_done.set()
         for (topic, number), record in {each[:2]: each for each in sent}.items():
-            if (partition := TopicPartition(topic, number)) in self._given_up:
+            partition = TopicPartition(topic, number)
+            self._sent_topic_ids[partition] = topic_ids.get(partition, ZERO_UUID)
+            if partition in self._given_up:
                 self._lost.add(partition)
             else:
                 self._uncommitted[partition] = record.offset + 1
@@ -241,7 +238,8 @@ class Instance(RebalanceListener):
             for partition in sorted(offsets.keys() - self.consumer.assignment):
                 if self.topics and (partition.topic in self.topics or partition in self._lost):
                     raise self._not_committed(f"nothing was committed, because {_name(partition)} is not assigned")
-            await self.consumer.commit(offsets)
+            commit = self.consumer._progress.commit_named(offsets, self._sent_topic_ids)
+            await self.consumer._commit(commit, self._cluster.deadline())
             self._on_committed({partition: each.offset for partition, each in offsets.items()})
         self._lost -= offsets.keys()
         self._end_committed_work()

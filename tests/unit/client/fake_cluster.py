@@ -191,7 +191,9 @@ class FakeCluster:
         self.cluster_id = "fake"
         self.tls = tls
         self.logins = logins
-        self.versions = {api: api.versions for api in SERVED} | dict(versions or {})
+        # Its commits have topic names, as those of Apache Kafka 4.0.
+        self.versions = {api: api.versions for api in SERVED} | {offsets.OFFSET_COMMIT: range(1, 10)}
+        self.versions |= dict(versions or {})
         self.brokers = {node_id: FakeBroker(node_id, self) for node_id in range(1, brokers + 1)}
         self.topics: dict[str, FakeTopic] = {}
         self.groups = FakeGroups(lambda: (self.brokers[1].endpoint.host, self.brokers[1].endpoint.port))

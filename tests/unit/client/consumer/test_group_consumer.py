@@ -318,10 +318,10 @@ def test_an_automatic_commit_does_not_overwrite_a_later_manual_one() -> None:
         async with Consumer(settings(fake, auto_commit_interval_ms=0)) as consumer:
             consumer.assign([A])
             await consumer.poll(5000, max_records=1)
-            await asyncio.gather(*consumer._commit_tasks)
+            await consumer._wait_for_commits(consumer._cluster.deadline())
             await consumer.poll(5000, max_records=1)
             await consumer.commit()
-            await asyncio.gather(*consumer._commit_tasks)
+            await consumer._wait_for_commits(consumer._cluster.deadline())
             assert (await consumer.committed([A]))[A].offset == 2
 
     run(scenario)
@@ -378,13 +378,14 @@ def test_a_cancelled_poll_lets_the_listener_finish() -> None:
     run(scenario)
 
 
-def test_a_second_cancellation_ends_the_listener() -> None:
+def test_repeated_cancellations_end_the_poll_and_not_the_listener() -> None:
     async def scenario(fake: FakeCluster) -> None:
         async with Consumer(settings(fake)) as consumer:
             listener = SlowListener(consumer)
             consumer.subscribe(["orders"], listener)
             await listener.cancel_poll(times=2)
-            assert listener.ended == []
+            assert sorted(await take(consumer, 2)) == ["c", "f"]
+            assert listener.ended == ["assigned"]
 
     run(scenario)
 

@@ -162,7 +162,7 @@ def test_a_record_that_waited_for_its_topic_never_joins_the_next_transaction() -
     run(scenario)
 
 
-def test_a_send_too_late_for_a_commit_does_not_fail_the_commit() -> None:
+def test_a_commit_includes_an_earlier_send_that_waits_for_metadata() -> None:
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         await producer.begin()
         await producer.send("orders", b"v", partition=0)
@@ -171,11 +171,10 @@ def test_a_send_too_late_for_a_commit_does_not_fail_the_commit() -> None:
         fake.script(END_TXN, InjectedFault.CLOSE_AFTER)
         committing = asyncio.ensure_future(producer.commit())
         fake.add_topic("late")
-        with pytest.raises(ClientError, match="INVALID_TXN_STATE"):
-            await waiting
+        await waiting
         await committing
         assert outcomes(fake) == [True]
-        assert values(fake, "late") == []
+        assert values(fake, "late") == [b"v"]
 
     run(scenario)
 

@@ -2,6 +2,7 @@
 
 import socket
 import threading
+import time
 from collections import deque
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -177,11 +178,18 @@ def test_an_exception_commits_no_record_that_the_program_was_working_on(fake, st
 
 
 def test_a_close_from_another_thread_ends_iteration_and_still_commits(fake):
+    def close_once_it_waits(consumer):
+        while consumer._client._ready.in_hand:
+            time.sleep(0.001)
+        consumer.close()
+
     produce(fake, b"a")
     with ThreadPoolExecutor() as pool, sync.Consumer(settings(fake)) as consumer:
         consumer.subscribe("orders")
-        closings = [pool.submit(consumer.close) for _ in consumer]
-    assert [closing.result() for closing in closings] == [None]
+        next(consumer)
+        closing = pool.submit(close_once_it_waits, consumer)
+        assert list(consumer) == []
+    closing.result()
     assert committed_offset(fake) == 1
 
 

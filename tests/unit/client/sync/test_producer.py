@@ -162,15 +162,15 @@ def test_max_block_ms_ends_a_connection_attempt_that_gets_no_response():
 
 
 def delay_metadata(producer, delayed, may_answer):
-    intake = producer._client._intake
-    topic = intake.topic
+    cluster = producer._client._cluster
+    wait_for_topic = cluster.wait_for_topic
 
-    async def slow_topic(name):
+    async def wait_longer(name, deadline):
         if name == delayed:
             await may_answer.wait()
-        return await topic(name)
+        return await wait_for_topic(name, deadline)
 
-    intake.topic = slow_topic
+    cluster.wait_for_topic = wait_longer
 
 
 @pytest.mark.parametrize("commits_explicitly", [False, True])
@@ -196,7 +196,7 @@ def test_a_flush_waits_for_an_earlier_send_of_a_callback(fake):
         producer.send("orders", b"a", on_delivery=lambda *_: producer.send("audit", b"b"))
         producer.flush()
         try:
-            with pytest.raises(ClientError, match="callbacks are not queued after 10 ms"):
+            with pytest.raises(ClientError, match="after 10 ms, of which 1 wait for metadata"):
                 producer.flush(timeout_ms=10)
         finally:
             # The flush must not let this record linger while it waits for the other.

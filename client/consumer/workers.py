@@ -1,0 +1,119 @@
+"""Tells which task or thread has asked for records, and whether its work on them may have been cut short."""
+
+import asyncio
+import inspect
+import sys
+import threading
+import traceback
+from collections.abc import Callable
+from contextvars import ContextVar
+from functools import wraps
+from typing import Any, Final, NamedTuple, TypeVar, cast
+
+from client.network.problem_log import log
+
+MethodT = TypeVar("MethodT", bound=Callable[..., Any])
+
+
+class Caller(NamedTuple):
+    """A task, or the id of a thread, with the id of the exception that it is handling."""
+
+    identity: "asyncio.Task[Any] | int | None"
+    exception_id: int
+
+
+_caller: Final[ContextVar[Caller]] = ContextVar("caller")
+
+
+def notes_caller(method: MethodT) -> MethodT:
+    """Let an async method learn its `caller`, also if `wait_for` or `gather` runs it in a new task."""
+
+    @wraps(method)
+    def call(*args: Any, **kwargs: Any) -> Any:
+        try:
+            task = asyncio.current_task()
+        except RuntimeError:
+            task = None
+        _caller.set(Caller(task, id(sys.exception())))
+        return method(*args, **kwargs)
+
+    # Mocks and frameworks must still take it for an async method.
+    if sys.version_info >= (3, 12):
+        inspect.markcoroutinefunction(call)
+    else:
+        vars(call)["_is_coroutine"] = vars(asyncio.coroutines)["_is_coroutine"]
+    return cast("MethodT", call)
+
+
+def caller() -> Caller:
+    """Return the caller of the running method, which has `notes_caller`."""
+    return _caller.get(None) or Caller(None, id(None))
+
+
+def calling_thread() -> Caller:
+    return Caller(threading.get_ident(), id(sys.exception()))
+
+
+class Worker:
+    """Whoever has asked for records. This class stands for a caller of which nothing more is known."""
+
+    def __init__(self, asker: Caller) -> None:
+        self._asker = asker
+        #: Workers with the same task have one set of records in hand. So have all threads, as a pool takes turns.
+        self.task: asyncio.Task[Any] | None = None
+
+    def is_same(self, other: Caller) -> bool:
+        return other.identity == self._asker.identity
+
+    def has_new_exception(self, other: Caller) -> bool:
+        """Return whether `other` is handling an exception that was raised since this worker asked."""
+        return other.exception_id not in (id(None), self._asker.exception_id)
+
+    def is_running(self) -> bool:
+        return False
+
+    def is_interrupted(self) -> bool:
+        return False
+
+
+class TaskWorker(Worker):
+    task: "asyncio.Task[Any]"
+
+    def __init__(self, asker: Caller, task: "asyncio.Task[Any]") -> None:
+        super().__init__(asker)
+        self.task = task
+        self._cancellations = task.cancelling()
+
+    def is_running(self) -> bool:
+        return not self.task.done()
+
+    def is_interrupted(self) -> bool:
+        """Return whether the task has raised, or was cancelled, even if it has caught that."""
+        task = self.task
+        if task.cancelled() or task.cancelling() > self._cancellations:
+            return True
+        if task.done() and (error := task.exception()) is not None:
+            # asyncio does not log an exception that somebody has looked at.
+            log.warning("%s has failed, so its last records will be read again", task.get_name(), exc_info=error)
+            return True
+        return False
+
+
+class ThreadWorker(Worker):
+    """The current thread, for as long as it runs the function that has called the module of the creator."""
+
+    def __init__(self) -> None:
+        self._thread_id = threading.get_ident()
+        super().__init__(calling_thread())
+        frame = creator = sys._getframe(1)
+        while frame.f_globals is creator.f_globals and frame.f_back is not None:
+            frame = frame.f_back
+        self._function = frame.f_code
+
+    def is_running(self) -> bool:
+        frame = sys._current_frames().get(self._thread_id)
+        return frame is not None and any(each.f_code is self._function for each, _ in traceback.walk_stack(frame))
+
+
+def worker_for(asker: Caller) -> Worker:
+    return TaskWorker(asker, asker.identity) if isinstance(asker.identity, asyncio.Task) else Worker(asker)
