@@ -1,0 +1,112 @@
+"""Faults that the client once had. Each can be planted again, and an application must then fail."""
+
+import inspect
+import textwrap
+from contextlib import contextmanager
+from typing import NamedTuple
+
+from client import offsets
+from client.consumer.consumer import Consumer
+from client.consumer.fetcher import Fetcher
+from client.consumer.pending_commits import PendingCommits
+from client.consumer.progress import Progress
+from client.consumer.ready_records import ReadyRecords
+from client.consumer.workers import TaskWorker
+from client.group.reconciled import ConsumerProtocolMembership
+from client.group.session import GroupSession
+from client.network.background import Job
+from client.network.client import Cluster
+from client.network.dialer import Dialer
+from client.producer.accumulator import Accumulator
+from client.producer.intake import Intake
+from client.producer.producer import Producer
+from client.producer.sender import Sender
+
+
+class Fault(NamedTuple):
+    """It replaces `right` by `wrong` in the source of `function`."""
+
+    name: str
+    function: object
+    right: str
+    wrong: str
+
+    @contextmanager
+    def planted(self):
+        source, original, compiled = inspect.getsource(self.function), self.function.__code__, {}
+        assert self.right in source, f"{self.function.__qualname__} has changed"
+        exec(textwrap.dedent(source.replace(self.right, self.wrong)), self.function.__globals__, compiled)
+        (changed,) = compiled.values()
+        self.function.__code__ = getattr(changed, "fget", changed).__code__
+        try:
+            yield
+        finally:
+            self.function.__code__ = original
+
+
+#: By the application that catches them.
+FAULTS = {
+    "writer": [
+        Fault("a send passes those that wait", Intake.admit, "not self._without_room", "True"),
+        Fault("a flush leaves out waiting sends", Producer._flush, "self._intake.admissions()", "[]"),
+        Fault("a commit leaves out waiting sends", Producer.commit, "self._intake.admissions()", "[]"),
+        Fault("measuring a batch closes it", Accumulator.drain, "batch.builder_size_bytes", "len(batch.encoded)"),
+        Fault("sequence numbers are reused", Accumulator.drop_all, "return", "self._partitions.clear(); return"),
+        Fault("an aborted block ends normally", Producer._end_transaction, "close = True", "close = False"),
+        Fault("a cancelled job stays dead", Job.start, " and not self._task.done()", ""),
+    ],
+    "readers": [
+        Fault("a cancelled worker is done", TaskWorker.is_interrupted, "return True", "return False"),
+        Fault("close overlooks an exception", Progress.on_end, "worker.has_new_exception(closer)", "False"),
+        Fault("one worker speaks for all", Progress.on_request, "other.task is worker.task", "True"),
+        Fault(
+            "a pause forgets the records in hand", Consumer.pause, "paused = ", "self._ready.in_hand = (); paused = "
+        ),
+        Fault("a listener is cut short", Consumer._run_callback, "not is_cancelled", "True"),
+        Fault("a deleted topic's records stay ready", Progress.on_topics, "self.discard(recreated)", "pass"),
+        Fault("a commit has no topic id", PendingCommits.add, "topic_id(partition)", "ZERO_UUID"),
+    ],
+    "lone_reader": [
+        Fault("a poll keeps the loop", Consumer._fill_for, "await self._cluster.background.let_run()", "pass"),
+        Fault(
+            "a second pattern is ignored", GroupSession.subscribe_pattern, "_watcher = ", "_watcher = self._watcher or "
+        ),
+        Fault("a rewind resets again", Fetcher.on_committed_offset, "state.lowest_position is not None", "False"),
+        Fault("leaving precedes a commit", Consumer._leave_group, "await self._wait_for_commits(deadline)", "pass"),
+        Fault("a former member commits", GroupSession.committer, "identity.generation < 0", "0 < 0"),
+        Fault("an earlier commit wins", PendingCommits.add, "self._latest.setdefault", "{}.setdefault"),
+        Fault("paused records block fetches", Fetcher.fetchable, " if not state.paused)", ")"),
+        Fault("a poll decompresses everything", Fetcher.take, "max(1, ", "max(2**40, "),
+    ],
+    "copiers": [
+        Fault("a former member sends offsets", Consumer.group_metadata.fget, "last_identity", "membership.identity"),
+    ],
+    "developer": [
+        Fault("the producer id outlasts its cluster", Sender._check_ids, "is_new_cluster or recreated", "False"),
+        Fault("only the cluster id is compared", Sender._check_ids, "recreated.add(name)", "pass"),
+        Fault("no new coordinator is sought", Sender._check_ids, "self.session is not None", "False"),
+        Fault("a vanished group is fatal", ConsumerProtocolMembership.on_response, "GROUP_ID_NOT_FOUND", "NONE"),
+        Fault("any cluster is trusted", Dialer.open, "if endpoint in bootstrap_servers", "if True"),
+        Fault("a local copy is trusted", Dialer._connect_or_search, " or is_doubtful", ""),
+        Fault("a local copy stands in", Dialer.open, "and reached in others", "and False"),
+        Fault("a refresh creates idle topics", Cluster.refresh, " and names <= self.topics_in_use.needed()", ""),
+        Fault(
+            "an outage ends metadata", Cluster.refresh, "response = ", "self.metadata.forget_topics(names); response = "
+        ),
+    ],
+    "outage": [Fault("a timeout hides the reason", offsets.list_offsets, "is_timeout and", "False and")],
+}
+THREAD_FAULTS = {
+    "callbacks": [
+        Fault("records linger in a flush", Producer._wait_for, "with self._sender.without_linger()", "if True")
+    ],
+    "interrupted_reader": [Fault("a record is in neither place", ReadyRecords.take_one, "(records[0],)", "()")],
+    "steered_reader": [
+        Fault(
+            "ready records are copied",
+            ReadyRecords.remove,
+            "rest.extendleft(iter(self.records.pop, None))",
+            "rest.extend(self.records)\n            self.records.clear()",
+        ),
+    ],
+}

@@ -1,0 +1,140 @@
+"""The members of a group, which come and go in each of the ways in which programs are written.
+
+No commit passes a record that was not handled, the group handles every record, and no record comes before the
+listener has finished with its partition.
+"""
+
+import asyncio
+from contextlib import suppress
+
+from client import Consumer, RebalanceListener
+from cluster.errors import KafkaError
+from tests.sim.applications.cancellation import Cut
+from tests.sim.applications.site import GROUP, READING, WorkFailed
+from tests.sim.applications.source import Source
+
+
+class Member(RebalanceListener):
+    def __init__(self, group):
+        self.group, self.site, self.rng = group, group.site, group.site.rng
+        self.consumer = self.site.client(Consumer, **self.site.draw(READING) | group.settings)
+        self.consumer.subscribe("in", self)
+        self.prepared = set()
+        self.iterates = self.rng.random() < 0.5
+
+    async def on_partitions_assigned(self, partitions):
+        self.prepared -= set(partitions)
+        await asyncio.sleep(0.1 * self.site.chance(0.7))
+        self.prepared |= set(partitions)
+
+    async def take(self):
+        site, consumer = self.site, self.consumer
+        request = anext(consumer) if self.iterates else consumer.poll(300)
+        if site.chance(0.2):
+            # As `wait_for` does in Python 3.11.
+            request = site.spare(asyncio.ensure_future(request))
+            try:
+                await asyncio.wait([request], timeout=0.3)
+            finally:
+                request.cancel()
+                await asyncio.gather(request, return_exceptions=True)
+            if request.cancelled():
+                raise Cut
+            return [request.result()] if self.iterates else request.result()
+        async with asyncio.timeout(0.5):
+            taken = await site.call(request, 0.4)
+        return [taken] if self.iterates else taken
+
+    async def work(self, *, is_alone=True):
+        site, consumer = self.site, self.consumer
+        while not self.group.is_done and not site.chance(0.01):
+            if not site.chance(0.7):
+                consumer.resume(*consumer.paused)
+            try:
+                records = await self.take()
+            except (Cut, TimeoutError, KafkaError):
+                await asyncio.sleep(0.02)
+                continue
+            assert {each[:2] for each in records} <= self.prepared or not is_alone, "a listener was cut short"
+            if consumer.assignment and site.chance(0.2):
+                consumer.pause(self.rng.choice(sorted(consumer.assignment)))
+            for record in records:
+                if site.chance(0.5):
+                    await asyncio.sleep(2 if is_alone and site.chance(0.01) else 0.03)
+                if site.chance(0.02):
+                    raise WorkFailed
+                self.group.handled.add(record.value)
+            if is_alone and site.chance(0.2):
+                await self.commit_or_leave(records)
+
+    async def commit_or_leave(self, records):
+        site, consumer = self.site, self.consumer
+        offsets = self.rng.choice((None, {each[:2]: each.offset + 1 for each in records}))
+        with suppress(Cut, KafkaError):
+            if site.chance(0.4):
+                consumer.commit_async(offsets)
+            elif site.chance(0.05):
+                try:
+                    await site.call(consumer.unsubscribe(), 0.5)
+                finally:
+                    consumer.subscribe("in", self)
+            else:
+                await site.call(consumer.commit(offsets))
+
+    async def in_block(self):
+        async with self.consumer:
+            await self.work()
+
+    async def with_finally(self):
+        try:
+            await self.work()
+        finally:
+            await self.site.call(self.consumer.close())
+
+    async def in_lifespan(self):
+        """The block holds tasks, which are cancelled and may be started again."""
+        site, count = self.site, self.rng.choice((1, 1, 2))
+        async with self.consumer:
+            for _ in range(self.rng.randint(1, 3)):
+                tasks = [asyncio.create_task(self.work(is_alone=count == 1)) for _ in range(count)]
+                await asyncio.wait(tasks, timeout=self.rng.uniform(0.2, 1.5) if site.is_storm else None)
+                for task in tasks:
+                    task.cancel()
+                for outcome in await asyncio.gather(*tasks, return_exceptions=True):
+                    if not isinstance(outcome, WorkFailed | asyncio.CancelledError | None):
+                        raise outcome
+
+
+class Group:
+    def __init__(self, site, source):
+        self.site, self.source = site, source
+        self.settings = site.draw(GROUP | {"enable_auto_commit": (True, True, False)})
+        self.handled, self.is_done = set(), False
+
+    async def run_members(self):
+        while not self.is_done:
+            member = Member(self)
+            with suppress(WorkFailed, Cut):
+                await self.site.rng.choice((member.in_block, member.with_finally, member.in_lifespan))()
+
+    async def audit(self):
+        async with self.site.client(Consumer, group_id="workers") as auditor:
+            while not self.is_done:
+                places = self.source.places.copy()
+                committed = await auditor.committed(self.source.partitions)
+                for value in (places.keys() & self.source.places.keys()) - self.handled:
+                    found = committed.get(places[value][:2])
+                    assert found is None or found.offset <= places[value].offset, "a commit has passed a record"
+                await asyncio.sleep(0.3)
+
+
+async def readers(site):
+    site.start_cluster()
+    source, recreates = await Source(site).create(), site.chance(0.3)
+    group = Group(site, source)
+    members = [site.start(group.run_members()) for _ in range(site.rng.randint(1, 2))]
+    site.world.act(group.audit(), "audit")
+    await asyncio.gather(site.storm(["cancel"]) if recreates else site.storm(), source.feed(recreates=recreates))
+    await site.until(lambda: group.handled >= source.places.keys(), "a record is never handled")
+    group.is_done = True
+    await site.until(lambda: all(each.done() for each in members), "a member does not end")

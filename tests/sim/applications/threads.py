@@ -1,0 +1,176 @@
+"""Applications of the blocking classes, on real threads and a real node, with an interrupt at any line of the client.
+
+A seed fixes the calls and the line, but not how the threads take turns.
+"""
+
+import sys
+import threading
+import time
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager, suppress
+from itertools import count
+from pathlib import Path
+from random import Random
+
+from client import NewTopic, TopicPartition, sync
+
+_CLIENT = str(Path(sync.__file__).parents[1])
+_WAIT_MS = 30_000
+
+
+class Interrupt(BaseException):
+    """Stands for KeyboardInterrupt, which would end pytest."""
+
+
+@contextmanager
+def _interrupt_at(line_count):
+    """Interrupt this thread when it has run so many lines of the client."""
+    lines, former = count(1), sys.gettrace()
+
+    def trace(frame, event, _argument):
+        if not frame.f_code.co_filename.startswith(_CLIENT) or frame.f_code.co_name == "__del__":
+            return None
+        if event == "line" and next(lines) == line_count:
+            raise Interrupt
+        return trace
+
+    sys.settrace(trace)
+    try:
+        yield
+    finally:
+        sys.settrace(former)
+
+
+def _yield_in_shared_code(frame, _event, _argument):
+    """A trace function that lets the other threads run at each line that touches the ready records."""
+    if not frame.f_code.co_filename.endswith("ready_records.py") or frame.f_code.co_name.startswith("<"):
+        return None
+    time.sleep(0.0002)
+    return _yield_in_shared_code
+
+
+class Program:
+    def __init__(self, bootstrap, seed):
+        self.settings, self.rng = {"bootstrap.servers": bootstrap}, Random(seed)
+        self.name, self.other = (uuid.uuid4().hex for _ in range(2))
+        with sync.Admin(self.settings) as admin:
+            for name in (self.name, self.other):
+                admin.create_topic(NewTopic(name=name, partitions=1))
+                admin.wait_for_topic(name)
+
+    def producer(self, **settings):
+        choices = {"batch_size": (100, 16384), "buffer_memory": (500, 2**25), "linger_ms": (0, 60_000)}
+        return sync.Producer(
+            self.settings, **{name: self.rng.choice(each) for name, each in choices.items()} | settings
+        )
+
+    def consumer(self, **settings):
+        return sync.Consumer(self.settings, auto_offset_reset="earliest", fetch_max_wait_ms=20, **settings)
+
+    def fill(self, record_count):
+        with sync.Producer(self.settings) as producer:
+            for number in range(record_count):
+                producer.send(self.name, str(number))
+        return TopicPartition(self.name, 0)
+
+    def stored(self, topic):
+        with self.consumer() as consumer:
+            consumer.assign([partition := TopicPartition(topic, 0)])
+            end, numbers = consumer.end_offsets([partition])[partition], []
+            while consumer.position(partition) < end:
+                numbers += [int(each.value) for each in consumer.poll(20)]
+        return numbers
+
+    def senders(self):
+        """Each thread's sends that have returned are stored once and in order."""
+
+        def send_all(first, line_count):
+            returned = []
+            with _interrupt_at(line_count):
+                for number in range(first, first + 40):
+                    with suppress(Interrupt):
+                        producer.send(self.name, str(number))
+                        returned.append(number)
+            return returned
+
+        with self.producer() as producer, ThreadPoolExecutor() as pool:
+            results = list(pool.map(send_all, (0, 100, 200), [self.rng.randint(1, 300) for _ in range(3)]))
+        stored = self.stored(self.name)
+        assert len(set(stored)) == len(stored), "a record is stored twice"
+        for returned in results:
+            assert [each for each in stored if each in returned] == returned, "a record is lost, or out of order"
+
+    def callbacks(self):
+        """The sends of callbacks keep their order, and a flush, a commit and `close` each wait for them."""
+        end, futures, record_count = self.rng.choice(("flush", "commit", "close")), [], self.rng.choice((1, 40))
+
+        def forward(_metadata, _error):
+            for _ in range(3):
+                futures.append(producer.send(self.other, str(len(futures))))
+
+        with self.producer(transactional_id=self.name * (end == "commit")) as producer:
+            if end == "commit":
+                producer.begin()
+            for number in range(record_count):
+                producer.send(self.name, str(number), on_delivery=forward)
+            producer.flush(timeout_ms=_WAIT_MS)
+            getattr(producer, end)(timeout_ms=_WAIT_MS)
+            assert all(each.done() and not each.exception() for each in futures), f"{end} has left out a send"
+        assert self.stored(self.other) == list(range(3 * record_count)), "a record is lost, or out of order"
+
+    def interrupted_reader(self):
+        """No commit passes a record that was not handled, also if the program catches the interrupt."""
+        partition, handled = self.fill(400), set()
+
+        def work(take):
+            handled.update(each.offset for each in take())
+            with _interrupt_at(self.rng.randint(1, 80)):
+                for _ in range(10):
+                    handled.update(each.offset for each in take())
+
+        for _ in range(6):
+            consumer = self.consumer(
+                group_id=self.name, max_poll_records=5, value_deserializer=self.rng.choice((None, int))
+            )
+            consumer.assign([partition])
+            caught = self.rng.choice(((), (Interrupt,)))
+            with suppress(Interrupt), self.rng.choice((consumer, closing(consumer))), suppress(*caught):
+                work(self.rng.choice((lambda each=consumer: [next(each)], lambda each=consumer: each.poll(_WAIT_MS))))
+            with self.consumer(group_id=self.name) as auditor:
+                offset = auditor.committed([partition])[partition].offset
+            assert handled >= set(range(offset)), "a commit has passed a record"
+
+    def steered_reader(self):
+        """Each record comes once and in order, while another thread pauses and seeks."""
+        partition, other, is_done = self.fill(100), TopicPartition(self.other, 0), threading.Event()
+
+        def steer():
+            while not is_done.wait(0.002):
+                consumer.seek(other, 0)
+                if self.rng.random() < 0.1:
+                    consumer.pause(partition)
+                    consumer.resume(partition)
+
+        with self.consumer() as consumer, ThreadPoolExecutor() as pool:
+            consumer.assign([partition, other])
+            consumer._thread.call(lambda: sys.settrace(_yield_in_shared_code))
+            steering = pool.submit(steer)
+            try:
+                for offset in range(100):
+                    assert next(consumer).offset == offset, "a record is missing or repeated"
+                    time.sleep(0.0005)
+            finally:
+                is_done.set()
+            steering.result()
+
+
+PROGRAMS = [Program.senders, Program.callbacks, Program.interrupted_reader, Program.steered_reader]
+
+
+def name_of(seed):
+    return PROGRAMS[seed % len(PROGRAMS)].__name__
+
+
+def run_seed(bootstrap, seed):
+    PROGRAMS[seed % len(PROGRAMS)](Program(bootstrap, seed))

@@ -1,0 +1,147 @@
+"""Tasks that share a producer.
+
+Records are stored at most once, in the order of the calls, and where their reports say. A flush covers all earlier
+sends. A transaction is stored whole or not at all, as it was reported.
+"""
+
+import asyncio
+from contextlib import suppress
+from dataclasses import dataclass, field
+
+from client import AbortableError, FatalError, Producer
+from cluster.errors import KafkaError
+from tests.sim.applications.cancellation import Cut
+from tests.sim.applications.site import WRITING, WorkFailed
+
+
+@dataclass
+class Sent:
+    value: bytes
+    producer: Producer
+    has_returned: bool = False
+    has_raised: bool = False
+    is_cut: bool = False
+    reports: list = field(default_factory=list)
+
+
+class Writer:
+    def __init__(self, site, partitions, settings):
+        self.site, self.rng, self.partitions, self.settings = site, site.rng, partitions, settings
+        self.sent = {}
+        #: Each transaction's sends, and whether it was committed; None if that was not reported.
+        self.transactions = []
+
+    async def send(self, producer, group):
+        value = b"%06d" % len(self.sent) + b"x" * self.rng.choice((0, 50, 280 * self.site.chance(0.1)))
+        sent = self.sent[value] = Sent(value, producer)
+        group.append(sent)
+        topic, number = self.rng.choice(self.partitions)
+        place = self.rng.choice(({"partition": number}, {"key": str(number), "headers": {"a": "b"}}, {}))
+        try:
+            await self.site.call(
+                producer.send(topic, value, **place, on_delivery=lambda at, _: sent.reports.append(at)), 0.3
+            )
+            sent.has_returned = True
+        except Cut:
+            sent.is_cut = True
+        except (KafkaError, ValueError):
+            sent.has_raised = True
+
+    async def send_some(self, producer, group):
+        in_tasks = self.site.chance(0.4)
+        for _ in range(self.rng.choice((1, 4, 25))):
+            if in_tasks:
+                self.site.start(self.send(producer, group))
+                await self.rng.choice((self.site.next_step, lambda: asyncio.sleep(0.0005)))()
+            else:
+                await self.send(producer, group)
+
+    async def write(self, producer):
+        await self.send_some(producer, group := [])
+        if self.site.chance(0.7):
+            return False
+        await self.site.call(producer.flush())
+        await asyncio.sleep(0)
+        assert all(each.reports or each.has_raised or each.is_cut for each in group), "a flush has left out a send"
+        return all(any(each.reports) for each in group)
+
+    async def transact(self, producer):
+        async def block():
+            async with producer.transaction():
+                await self.send_some(producer, group)
+                if self.site.chance(0.1):
+                    raise WorkFailed
+                await asyncio.sleep(self.rng.choice((0, 0.3)))
+
+        group, outcome = [], None
+        try:
+            await self.site.call(block())
+            outcome = True
+        except (AbortableError, WorkFailed):
+            outcome = False
+        except (Cut, KafkaError):
+            await self.site.call(producer.commit(timeout_ms=60_000), 0)
+            outcome = True
+        finally:
+            self.transactions.append((group, outcome))
+        return outcome
+
+    async def work(self, producer):
+        """Write until that succeeds after the storm, or the producer is closed."""
+        step = self.transact if self.settings["transactional_id"] else self.write
+        while True:
+            try:
+                if (await step(producer) and not self.site.is_storm) or producer is not self.producer:
+                    return
+            except FatalError:
+                return
+            except (Cut, KafkaError):
+                pass
+            except ValueError as error:
+                if "closed" not in str(error):
+                    raise
+                return
+            await asyncio.sleep(self.rng.uniform(0.01, 0.6))
+
+    async def run(self):
+        site = self.site
+        while site.is_storm:
+            producer = self.producer = site.client(Producer, **self.settings)
+            tasks = [site.start(self.work(producer)) for _ in range(1 if self.settings["transactional_id"] else 2)]
+            if site.chance(0.6):
+                await asyncio.sleep(self.rng.uniform(0, 2))
+                with suppress(Cut):
+                    await site.call(producer.close(timeout_ms=self.rng.choice((None, 0, 20))))
+                self.producer = None
+            assert not (await asyncio.wait(tasks, timeout=100))[1], "the producer never writes again"
+            await site.call(producer.close(), 0)
+            assert not producer.counters.pending, "records are pending after close"
+
+    def check(self, records):
+        stored, last = {each.value: each for each in records}, {}
+        assert len(stored) == len(records), "a record is stored twice"
+        for record in records:
+            order = (self.sent[record.value].producer, *record[:2])
+            assert last.get(order, b"") < record.value, "a record has overtaken an earlier one"
+            last[order] = record.value
+        for value, sent in self.sent.items():
+            assert not (sent.has_raised and value in stored), "a send has raised, and its record is stored"
+            assert len(sent.reports) == 1 or not sent.has_returned, "a record has no report, or two"
+            if any(sent.reports) and not self.transactions:
+                assert value in stored, "an acknowledged record is not stored"
+                assert sent.reports[0].offset in (-1, stored[value].offset), "a report has the wrong offset"
+        for group, outcome in self.transactions:
+            found = {each.value in stored for each in group if not each.is_cut}
+            assert len(found) < 2, "a part of a transaction is stored"
+            assert outcome is None or found <= {outcome}, "a transaction has not ended as reported"
+
+
+async def writer(site):
+    site.start_cluster()
+    configs = site.draw({"max.message.bytes": ("330", "99999")})
+    partitions = [*await site.create("wide", 5, configs=configs), *await site.create("narrow", 1) * 3]
+    program = Writer(
+        site, partitions, site.draw(WRITING | {"transactional_id": ("", "job"), "transaction_timeout_ms": (20_000,)})
+    )
+    await asyncio.gather(site.storm(), site.start(program.run()))
+    program.check(await site.stored(sorted(set(partitions))))
