@@ -114,7 +114,7 @@ class Leadership:
         if previous is not None:
             self.role.take_over(previous.role)
             previous._leave()
-        elif self.log.log_end_offset > 0:
+        elif self.role.leader_epoch > 0:
             self.role.grace_until_ms = now_ms + NEW_LEADER_GRACE_MS
             self.log.producers.set_new_leader_grace(on=True)
         self.on_image(self._image, now_ms)

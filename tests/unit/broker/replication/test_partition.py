@@ -232,10 +232,16 @@ def test_a_new_leader_accepts_any_first_sequence_after_the_grace_period(tmp_path
     assert accepts(partition, 8, 5)
 
 
-def test_an_empty_topic_takes_any_sequence(tmp_path: Path) -> None:
+def test_the_first_leader_of_a_topic_takes_any_sequence(tmp_path: Path) -> None:
     """The topic may have been deleted and recreated while a producer was writing to it."""
+    partition = replica(tmp_path, 1, min_insync_replicas=1)
+    partition.on_image(image(1, 0), now_ms=0)
+    assert accepts(partition, 7, 5)
+
+
+def test_no_batch_overtakes_the_first_batch_of_a_partition_whose_leader_has_changed(tmp_path: Path) -> None:
     partition = leader(tmp_path)
-    partition.leading().append(idempotent(7, 5, b"next"), ACKS_ALL, WALL_MS)
+    assert [accepts(partition, 7, sequence) for sequence in (1, 0, 1)] == [False, True, True]
 
 
 def test_a_duplicate_waits_for_the_original_batch_to_commit(tmp_path: Path) -> None:

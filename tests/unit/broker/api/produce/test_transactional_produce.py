@@ -186,9 +186,11 @@ def test_a_transaction_of_version_2_begins_with_sequence_0(broker: Broker) -> No
     waiting = broker.ask_later(request(1), 12)
     broker.txn_verifier.answer()
     assert codes(waiting) == [ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER]
-    waiting = broker.ask_later(request(1), 11)
-    broker.txn_verifier.answer()
-    assert codes(waiting) == [ErrorCode.NONE]
+    # Version 1 may begin anywhere, but a new leader first asks for a retry.
+    for expected in (ErrorCode.NOT_ENOUGH_REPLICAS, ErrorCode.NONE):
+        waiting = broker.ask_later(request(1), 11)
+        broker.txn_verifier.answer()
+        assert codes(waiting) == [expected]
 
 
 def test_a_leader_that_resigned_meanwhile_appends_nothing(broker: Broker) -> None:
