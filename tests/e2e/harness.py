@@ -5,6 +5,7 @@ import re
 import signal
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -14,16 +15,27 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
+from confluent_kafka import (
+    OFFSET_BEGINNING,
+    OFFSET_END,
+    Consumer,
+    KafkaError,
+    KafkaException,
+    Message,
+    Producer,
+    TopicPartition,
+)
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
 from testkit.local.cluster import LocalCluster, LocalNode, load, signal_node, wait_until_down
 from testkit.local.free_ports import free_ports
 from testkit.local.up import start_nodes
-from tools.verify.history import EXAMPLES_MAX, Kind, Operation, analyse
+from tools.verify.history import EXAMPLES_MAX, Kind, Operation, analyse, dump
 
 BLUMFELD = (sys.executable, "-P", "-m", "blumfeld")
+#: The directory of each cluster, by its bootstrap servers.
+_DIRECTORIES: dict[str, Path] = {}
 _SEGMENT = re.compile(r"[0-9]{20}")
 #: A traceback, with the message before it.
 _TRACEBACK = re.compile(r"^(.*\n)?.*Traceback \(most recent call last\)(.*\n?){1,60}", re.MULTILINE)
@@ -79,6 +91,9 @@ def check_logs(directory: Path) -> None:
 @dataclass
 class Cluster:
     local: LocalCluster
+
+    def __post_init__(self) -> None:
+        _DIRECTORIES[self.bootstrap] = self.local.directory
 
     @property
     def bootstrap(self) -> str:
@@ -234,16 +249,31 @@ class Load:
 
     def check(self) -> None:
         """Assert that every acknowledged record is stored exactly once, in order, at its acknowledged offset."""
-        assert not self.failed, self.failed[:5]
-        self.check_stored(read_all(self.bootstrap, self.topic, self.partitions))
+        with self._keeping_history({}):
+            assert not self.failed, self.failed[:5]
+            stored = read_all(self.bootstrap, self.topic, self.partitions)
+        self.check_stored(stored)
 
     def check_stored(self, stored: dict[int, list[tuple[int, bytes]]]) -> None:
         """Like `check`, but for records that `read_all` already returned."""
-        anomalies = analyse(self.history(stored))
-        assert not anomalies, "; ".join(map(str, anomalies[:EXAMPLES_MAX]))
-        for partition, records in stored.items():
-            numbers = [int(value) for _, value in records]
-            assert numbers == sorted(numbers), f"partition {partition} is out of order"
+        with self._keeping_history(stored):
+            anomalies = analyse(self.history(stored))
+            assert not anomalies, "; ".join(map(str, anomalies[:EXAMPLES_MAX]))
+            for partition, records in stored.items():
+                numbers = [int(value) for _, value in records]
+                assert numbers == sorted(numbers), f"partition {partition} is out of order"
+
+    @contextmanager
+    def _keeping_history(self, stored: dict[int, list[tuple[int, bytes]]]) -> Iterator[None]:
+        """Write a failure of the block, and the history, beside the logs of the nodes."""
+        try:
+            yield
+        except AssertionError as error:
+            directory = _DIRECTORIES.get(self.bootstrap) or Path(tempfile.mkdtemp())
+            (directory / f"{self.topic}-failure.txt").write_text(f"{error}\n")
+            (directory / f"{self.topic}-history.jsonl").write_text(dump(self.history(stored)))
+            error.add_note(f"the history is in {directory}")
+            raise
 
     def history(self, stored: dict[int, list[tuple[int, bytes]]]) -> list[Operation]:
         """Return one operation per record, in acknowledgement order, followed by a final read."""
@@ -319,6 +349,15 @@ def read_all(bootstrap: str, topic: str, partitions: int) -> dict[int, list[tupl
         consumer.close()
 
 
-def _watermarks(consumer: Consumer, topic: str, partition: int) -> tuple[int, int] | None:
-    found = consumer.get_watermark_offsets(TopicPartition(topic, partition), timeout=5)
-    return None if found is None else (int(found[0]), int(found[1]))
+def _watermarks(consumer: Consumer, topic: str, partition: int) -> tuple[int, int]:
+    """`get_watermark_offsets` sends both requests at once. If the broker becomes the leader between them, librdkafka
+    drops the error of the first, and returns the end offset twice.
+    """
+    offsets = []
+    for timestamp in (OFFSET_BEGINNING, OFFSET_END):
+        (found,) = consumer.offsets_for_times([TopicPartition(topic, partition, timestamp)], timeout=5)
+        if found.error is not None:
+            raise KafkaException(found.error)
+        assert found.offset >= 0, found
+        offsets.append(found.offset)
+    return offsets[0], offsets[1]

@@ -11,6 +11,7 @@ from contextlib import contextmanager
 
 from cluster.wire.headers import decode_correlation_id, decode_response, encode_response
 from cluster.wire.messages.groups import FIND_COORDINATOR, FindCoordinatorResponse
+from cluster.wire.messages.list_offsets import LIST_OFFSETS, ListOffsetsResponse
 from cluster.wire.messages.metadata import METADATA, MetadataResponse
 from cluster.wire.requests import decode_request_header
 
@@ -33,6 +34,8 @@ class SlowNetwork:
         self.passed = 0
         #: API key -> how much longer its requests take.
         self.request_delays_s: dict[int, float] = {}
+        #: The next response to ListOffsets gets this error, and arrives together with the response behind it.
+        self.list_offsets_error: int | None = None
 
     @property
     def bootstrap(self) -> str:
@@ -87,7 +90,7 @@ class SlowNetwork:
             frame = await _read_frame(reader)
             header = decode_request_header(frame)
             await asyncio.sleep(self.request_delays_s.get(header.api_key, 0))
-            if header.api_key in (METADATA.key, FIND_COORDINATOR.key):
+            if header.api_key in (METADATA.key, FIND_COORDINATOR.key, LIST_OFFSETS.key):
                 in_flight[header.correlation_id] = (header.api_key, header.api_version)
             await self._drip(len(frame).to_bytes(_SIZE_BYTES, "big") + frame, writer)
 
@@ -108,6 +111,14 @@ class SlowNetwork:
                 for coordinator in found.coordinators:
                     coordinator.port = self._relayed.get(coordinator.port, coordinator.port)
                 await self._drip(b"".join(encode_response(found, version, decode_correlation_id(frame))), writer)
+            elif api_key == LIST_OFFSETS.key and self.list_offsets_error is not None:
+                offsets = decode_response(ListOffsetsResponse, version, frame)
+                offsets.topics[0].partitions[0].error_code, self.list_offsets_error = self.list_offsets_error, None
+                data = b"".join(encode_response(offsets, version, decode_correlation_id(frame)))
+                if any(key == LIST_OFFSETS.key for key, _ in in_flight.values()):
+                    frame = await _read_frame(reader)
+                    data += len(frame).to_bytes(_SIZE_BYTES, "big") + frame
+                await self._drip(data, writer)
             else:
                 await self._drip(len(frame).to_bytes(_SIZE_BYTES, "big") + frame, writer)
 
