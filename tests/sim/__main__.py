@@ -22,12 +22,22 @@ from tests.sim import coverage, ledger
 from tests.sim.lasting.scenario import draw_lasting
 from tests.sim.loop import PROCESS
 from tests.sim.run import Result, run
-from tests.sim.scenario import Scenario, draw, draw_with_file_faults, with_differing_nodes
+from tests.sim.scenario import (
+    Scenario,
+    draw,
+    draw_with_access_changes,
+    draw_with_file_faults,
+    draw_with_mirror,
+    draw_with_streams_group,
+    with_differing_nodes,
+)
 from tests.sim.schedule import format_schedule, parse_schedule
 from tests.sim.shrink import shrink
 
 #: Every n-th seed runs twice, and both runs must have the same trace. A prime reaches every kind of seed.
 REPEAT_EVERY: Final = 23
+#: The workloads that run in seeds of their own, beside little other load.
+WORKLOADS: Final = {"streams": draw_with_streams_group, "access": draw_with_access_changes, "mirror": draw_with_mirror}
 _TWO_TRACES: Final = "determinism"
 #: The number of seeds by which each job may run ahead of a slow seed.
 _AHEAD: Final = 8
@@ -85,7 +95,7 @@ def _run_many(options: argparse.Namespace, seeds: Iterator[int]) -> Iterator[Res
 
 def _soak(options: argparse.Namespace) -> list[Result]:
     """Run seeds until the ledger has the requested hours for this code, or a violation is found."""
-    line = ledger.resume(variant="DIFFERING=1" * options.differing + ledger.LASTING * options.lasting)
+    line = ledger.resume(variant=_variant(options))
     results: list[Result] = []
     told_s = time.monotonic()
     coming = _run_many(options, count(line.next_seed))
@@ -115,12 +125,18 @@ def _seeds(options: argparse.Namespace) -> list[Result]:
 
 def _scenario(options: argparse.Namespace, seed: int) -> Scenario:
     drawing = draw_lasting if options.lasting else draw_with_file_faults if options.storage else draw
-    scenario = drawing(seed, options.duration)
+    scenario = WORKLOADS.get(options.workload, drawing)(seed, options.duration)
     if options.differing:
         scenario = with_differing_nodes(scenario)
     if options.schedule is None:
         return scenario
     return replace(scenario, faults=parse_schedule(options.schedule.read_text()))
+
+
+def _variant(options: argparse.Namespace) -> str:
+    """Return the arguments of `make sim` that change every seed."""
+    flags = [f"{name.upper()}=1" for name in ("storage", "differing", "lasting") if getattr(options, name)]
+    return f"WORKLOAD={options.workload}" if options.workload else " ".join(flags)
 
 
 def _explain(options: argparse.Namespace, result: Result) -> None:
@@ -129,8 +145,7 @@ def _explain(options: argparse.Namespace, result: Result) -> None:
     if options.shrink and not result.violation.startswith(_TWO_TRACES):
         faults = shrink(_scenario(options, result.seed), result.violation)
         print(f"# needs, with DURATION={options.duration:g}:\n{format_schedule(faults)}", end="")
-    settings = f"SEED={result.seed} DURATION={options.duration:g}{' STORAGE=1' * options.storage}"
-    settings += " DIFFERING=1" * options.differing + " LASTING=1" * options.lasting
+    settings = f"SEED={result.seed} DURATION={options.duration:g} {_variant(options)}".strip()
     print(f"replay it with: make sim {settings}, and SCHEDULE=file for other faults")
 
 
@@ -147,6 +162,7 @@ def _options(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser.add_argument("--storage", action="store_true", help="harm files in every seed, under little other load")
     parser.add_argument("--differing", action="store_true", help="nodes with wrong clocks and settings in every seed")
     parser.add_argument("--lasting", action="store_true", help="one node keeps its faults, and the others must go on")
+    parser.add_argument("--workload", choices=WORKLOADS, help="run this workload in every seed")
     parser.add_argument("--log", action="store_true", help="what the servers log, in virtual time")
     parser.add_argument("--verbose", action="store_true", help="the scenarios, and what the runs came by")
     parser.add_argument("--no-shrink", dest="shrink", action="store_false", help="leave a failing schedule as it is")
@@ -155,6 +171,8 @@ def _options(arguments: Sequence[str] | None) -> argparse.Namespace:
         parser.error("the ledger counts only the standard seeds: use --storage with --count")
     if options.lasting and (options.storage or options.differing):
         parser.error("--lasting has seeds of its own: use it without --storage and --differing")
+    if options.workload and (options.storage or options.differing or options.lasting):
+        parser.error("--workload has seeds of its own: use it without --storage, --differing and --lasting")
     return options
 
 
@@ -179,7 +197,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
             f"as a clock, {sum(result.faults for result in results)} faults, {acknowledged} writes acknowledged"
         )
     unseen = []
-    is_standard = options.schedule is None and not (options.storage or options.differing or options.lasting)
+    is_standard = options.schedule is None and not _variant(options)
     if len(results) >= coverage.SEEDS_MIN and is_standard:
         unseen = coverage.missing(results)
         for first, second in coverage.unmet_pairs(results):

@@ -4,7 +4,10 @@ The cache ignores metadata with an older leader epoch than it has already seen.
 """
 
 import asyncio
+import math
 import random
+from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final, TypeVar
 
@@ -18,7 +21,7 @@ from cluster.wire.messages.configs import (
     IncrementalAlterConfigsResource,
 )
 from cluster.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
-from cluster.wire.messages.topics import CreatableTopic, CreatableTopicConfig
+from cluster.wire.messages.topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from cluster.wire.schema import Request, Response
 from tests.sim.host import SimClock
 from tests.sim.loop import Process
@@ -128,6 +131,19 @@ async def set_config(client: Client, resource_type: int, name: str, key: str, va
     except ClientError:
         return False
     return response.responses[0].error_code == ErrorCode.NONE
+
+
+async def create_topics(client: Client, topics: Sequence[TopicPlan], deadline_s: float = math.inf) -> bool:
+    """Create topics, with retries, and return whether all exist by the deadline."""
+    while topics and client.now_s() < deadline_s:
+        with suppress(ClientError):
+            request = CreateTopicsRequest(topics=tuple(map(creatable, topics)), timeout_ms=2000)
+            response = await client.ask_anybody(request)
+            codes = (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS)
+            created = {topic.name for topic in response.topics if topic.error_code in codes}
+            topics = [topic for topic in topics if topic.name not in created]
+        await client.pause()
+    return not topics
 
 
 def creatable(topic: TopicPlan) -> CreatableTopic:

@@ -471,7 +471,7 @@ class Observer:
             self.count("recoveries")
             if left.torn:
                 self.count("recoveries with a torn tail")
-            self._check_producers(mirror, partition.log)
+            self._check_producers(mirror, partition)
             places = before.index_of(keep - 1) + 1 if keep else 0
             for place in range(places):
                 if place >= len(mirror.batches) or mirror.batches[place].data != before.batches[place].data:
@@ -528,11 +528,12 @@ class Observer:
             raise Violation(f"S12: {mirror.where} was cut to {keep}, although it was valid up to {common}")
         mirror.cut(keep)
         mirror.follow(log)
-        self._check_producers(mirror, log)
+        self._check_producers(mirror, watched.partition)
 
     @staticmethod
-    def _check_producers(mirror: Mirror, log: PartitionLog) -> None:
+    def _check_producers(mirror: Mirror, partition: Partition) -> None:
         """S23: a log's producer state matches its batches."""
+        log, switch = partition.log, partition.config.mirror_switch
         stored: dict[int, tuple[int, int | None]] = {}
         for header in (batch.header for batch in mirror.batches if batch.header.producer_id != NO_PRODUCER_ID):
             epoch, sequence = stored.get(header.producer_id, (-1, None))
@@ -549,6 +550,9 @@ class Observer:
             producer_id: (entry.epoch, entry.batches[-1].last_sequence if entry.batches else None)
             for producer_id, entry in log.producers.entries.items()
         }
+        if switch is not None:
+            # A replica forgets the producers of a mirror's source once it leads.
+            stored = {each: stored[each] for each in stored if each in known or each >= switch.next_producer_id}
         if known != stored and (log.knows_producers or not log.damage()):
             raise Violation(f"S23: {mirror.where} knows producers {known}, its batches are of {stored}")
 

@@ -2,15 +2,18 @@
 
 Some mutants are past bugs, and the others are well-known bugs of replicated logs. A mutant must be detected by the
 simulation within a few seeds, or by its named test if the simulation rarely reaches it or another safeguard hides it.
-An undetected mutant means that a test is missing.
+An undetected mutant means that a test is missing. Arguments select mutants by a part of their names.
 """
 
+import gc
+import io
 import logging
+import multiprocessing
 import re
-import subprocess
 import sys
 import textwrap
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import redirect_stdout
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
@@ -76,20 +79,27 @@ from controller.raft.overlay import ControllerRaft
 from controller.raft.scrub import Scrub
 from controller.raft.voter import Voter
 from controller.raft.voter_set import VoterHistory, initial_set
+from tests.sim import access_mutants as access
 from tests.sim import balancing_mutants as balancing
+from tests.sim import killing_seeds
+from tests.sim import mirroring_mutants as mirroring
 from tests.sim import storage_mutants as storage
+from tests.sim import streams_mutants as streams
 from tests.sim import tiering_mutants as tiering
 from tests.sim.disk import Inode, SimFile
 from tests.sim.lasting import mutants as lasting
 from tests.sim.run import run
 from tests.sim.scenario import (
     Scenario,
+    draw_with_access_changes,
     draw_with_balancing,
     draw_with_bit_rot,
     draw_with_copiers,
     draw_with_file_faults,
     draw_with_groups,
+    draw_with_mirror,
     draw_with_share_group,
+    draw_with_streams_group,
     draw_with_unclean_elections,
     draw_with_voter_changes,
     draw_without_share_group,
@@ -893,6 +903,17 @@ MUTANTS: Final = (
         draw=lasting.seeds_with_a_hidden_broker,
     ),
     Mutant(lasting.the_status_always_advises_to_wait, ("L10",), draw=lasting.seeds_with(LastingKind.GONE)),
+    Mutant(streams.tasks_are_assigned_before_they_are_revoked, ("K1",), draw=draw_with_streams_group),
+    Mutant(streams.a_removed_streams_member_may_commit, ("K2",), draw=draw_with_streams_group),
+    Mutant(streams.a_new_coordinator_loads_no_streams_groups, ("K3",), draw=draw_with_streams_group),
+    Mutant(streams.loaded_streams_members_never_expire, ("K4",), draw=draw_with_streams_group),
+    Mutant(access.cached_rights_outlive_their_acls, ("A2",), draw=draw_with_access_changes),
+    Mutant(access.a_restarted_broker_ignores_the_acls_until_they_change, ("A2",), draw=draw_with_access_changes),
+    Mutant(access.open_connections_keep_their_quotas, ("A3",), draw=draw_with_access_changes),
+    Mutant(access.the_least_specific_quota_applies, ("A3",), draw=draw_with_access_changes),
+    Mutant(mirroring.offsets_are_mirrored_before_their_output, ("M2",), draw=draw_with_mirror),
+    Mutant(mirroring.the_switch_copies_no_offsets, ("M3",), draw=draw_with_mirror),
+    Mutant(mirroring.a_restarted_mirror_compares_leader_epochs, ("M4",), draw=draw_with_mirror),
     Mutant(changes_of_voters_overlap, test=f"{_VOTERS}::test_only_one_change_is_in_flight"),
     Mutant(
         a_new_leader_changes_the_voters_at_once,
@@ -963,50 +984,59 @@ class _Failures:
         self.messages.append(call.excinfo.exconly())
 
 
-def _failures(mutant: Mutant) -> Iterator[tuple[str, str]]:
-    """Yield each test or seed that fails, with its message."""
-    if mutant.test:
-        failures = _Failures()
-        options = ["-q", "-x", "-p", "no:cacheprovider", "--no-header", "--no-summary", mutant.test]
-        if pytest.main(options, plugins=[failures]) == pytest.ExitCode.TESTS_FAILED:
-            yield mutant.test, failures.messages[0]
-        return
-    for seed in range(1, SEEDS + 1):
-        if violation := run(mutant.draw(seed, DURATION_S)).violation:
-            yield f"seed {seed}", violation
+def _failure(mutant_number: int, seed: int | None) -> str | None:
+    """Return the message with which a seed, or else the mutant's test, fails. The patch stays in this process."""
+    mutant = MUTANTS[mutant_number]
+    mutant.mutate(Patch())
+    if seed is not None:
+        gc.disable()
+        return run(mutant.draw(seed, DURATION_S)).violation
+    failures = _Failures()
+    with redirect_stdout(io.StringIO()):
+        has_failed = pytest.main(["-x", mutant.test], plugins=[failures]) == pytest.ExitCode.TESTS_FAILED
+    return failures.messages[0] if has_failed else None
+
+
+def _seeds_of_the_gate(mutant: Mutant) -> list[int]:
+    """Return the recorded seeds of all mutants with this one's scenarios, its own first."""
+    recorded = killing_seeds.read()
+    names = [each.mutate.__name__ for each in (mutant, *MUTANTS) if each.draw is mutant.draw]
+    return [recorded[name] for name in names if name in recorded]
 
 
 def judge(mutant: Mutant) -> tuple[bool, str]:
-    """Return whether `mutant` is detected, and the verdict in words. Call this in a disposable process."""
-    others = ""
-    with pytest.MonkeyPatch.context() as patch:
-        mutant.mutate(patch)
-        for where, message in _failures(mutant):
-            failure = f"{where}: {textwrap.shorten(message, 200)}"
-            if _OUTDATED.search(message):
-                return False, f"IS OUTDATED: {failure}"
-            if mutant.test or message.startswith(mutant.found):
+    """Return whether the gate detects `mutant`, and the verdict in words. Record the seed that kills it."""
+    of_the_gate, others = _seeds_of_the_gate(mutant), ""
+    for seed in (None,) if mutant.test else dict.fromkeys((*of_the_gate, *range(1, SEEDS + 1))):
+        with multiprocessing.get_context("fork").Pool(1) as pool:
+            message = pool.apply(_failure, (MUTANTS.index(mutant), seed))
+        if message is None:
+            continue
+        failure = f"{mutant.test or f'seed {seed}'}: {textwrap.shorten(message, 200)}"
+        if _OUTDATED.search(message):
+            return False, f"IS OUTDATED: {failure}"
+        if seed is None:
+            return True, f"killed by {failure}"
+        if message.startswith(mutant.found):
+            killing_seeds.record(mutant.mutate.__name__, seed)
+            if seed in of_the_gate:
                 return True, f"killed by {failure}"
-            others = others or f", except for other checks, such as {failure}"
+            return False, f"NEEDS A NEW SEED, so commit {killing_seeds.PATH.name}: {failure}"
+        others = others or f", except for other checks, such as {failure}"
     return False, f"SURVIVES {mutant.test or f'{SEEDS} seeds'}{others}"
 
 
-def main() -> int:
-    """Run each mutant in its own process, because a patch may have lasting effects."""
+def main(names: list[str]) -> int:
     logging.disable(logging.CRITICAL)
-    if len(sys.argv) == 2:
-        mutant = next(each for each in MUTANTS if each.mutate.__name__ == sys.argv[1])
-        noticed, verdict = judge(mutant)
-        print(f"{mutant.name}: {verdict}")
-        return 0 if noticed else 1
-    survivors = 0
+    results = []
     for mutant in MUTANTS:
-        command = [sys.executable, "-m", "tests.sim.mutants", mutant.mutate.__name__]
-        done = subprocess.run(command, capture_output=True, text=True, check=False)
-        print(done.stdout.splitlines()[-1] if done.stdout else done.stderr, flush=True)
-        survivors += done.returncode != 0
-    return 1 if survivors else 0
+        if any(name in mutant.mutate.__name__ for name in names or [""]):
+            is_detected, verdict = judge(mutant)
+            print(f"{mutant.name}: {verdict}", flush=True)
+            results.append(is_detected)
+    print(f"the gate detects {sum(results)} of {len(results)} mutants")
+    return 0 if results and all(results) else 1
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(main(sys.argv[1:]))

@@ -20,6 +20,6 @@ _CONFIGS = {
 def connect(world, random, kind, **settings):
     """A setting has underscores for dots."""
     settings = {name.replace("_", "."): each for name, each in settings.items()}
-    settings["bootstrap.servers"] = ",".join(map(str, bootstrap()))
+    settings.setdefault("bootstrap.servers", ",".join(map(str, bootstrap(world.prefix))))
     rng = SimRng(random.randrange(1 << 30))
     return kind(settings, cluster=Cluster(_CONFIGS[kind](settings), clock=SimClock(world.loop), rng=rng))

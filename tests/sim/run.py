@@ -21,6 +21,7 @@ from unittest.mock import patch
 
 from broker.metadata.link import watch
 from cluster.ids import TopicIdPartition
+from tests.sim.access_changes import AccessChanges
 from tests.sim.balancing import Balancing
 from tests.sim.bounds import idle_tasks_max, running_tasks
 from tests.sim.counters import leaks
@@ -29,9 +30,11 @@ from tests.sim.faults import Injector
 from tests.sim.groups import REST_S
 from tests.sim.lasting.phase import LastingPhase
 from tests.sim.loop import Violation
+from tests.sim.mirroring import Mirroring
 from tests.sim.rot import changed_batches, remaining_rot
 from tests.sim.scenario import Scenario
 from tests.sim.stored_topics import StoredTopics
+from tests.sim.streams_group import StreamsApplication
 from tests.sim.tiering import Tiering
 from tests.sim.unclean_elections import UncleanElections
 from tests.sim.workload import Workload
@@ -171,6 +174,9 @@ async def _story(world: World, workload: Workload, tiering: Tiering) -> None:
     )
     for script in scripts:
         script.start(injector)
+    applications = list(_applications(world, workload, injector))
+    for application in applications:
+        application.start()
     await injector.run()
     await world.wait_for(lambda: world.loop.time() >= world.scenario.duration_s, world.scenario.duration_s)
     await workload.groups.calm()
@@ -179,10 +185,12 @@ async def _story(world: World, workload: Workload, tiering: Tiering) -> None:
     workload.copying.calm()
     for script in scripts:
         script.calm()
+    for application in applications:
+        await application.calm()
     await injector.heal()
     workload.end_chores()
     await lasting.run(injector)
-    for script in scripts:
+    for script in (*scripts, *applications):
         await script.finish(2 * RECOVERY_S)
     await recover(world, workload)
     workload.leave()
@@ -192,6 +200,15 @@ async def _story(world: World, workload: Workload, tiering: Tiering) -> None:
     if not await world.wait_for(lambda: not _leaks(world), RECOVERY_S):
         raise Violation(f"L7: {RECOVERY_S} s after the last client left, {'; '.join(_leaks(world))}")
     watching.cancel()
+
+
+def _applications(world: World, workload: Workload, injector: Injector) -> Iterator[Any]:
+    if world.scenario.streams is not None:
+        yield StreamsApplication(world, injector)
+    if world.scenario.changes_access:
+        yield AccessChanges(world, workload)
+    if world.scenario.mirror_destination is not None:
+        yield Mirroring(world, workload)
 
 
 async def recover(world: World, workload: Workload) -> None:

@@ -13,6 +13,8 @@ from tests.sim.schedule import FILE_FAULTS, Fault, FaultKind, LastingFault, Targ
 from tests.sim.wire import Weather
 
 NODES: Final = (1, 2, 3)
+#: The machines of a second cluster have this in their names, in place of "node".
+SECOND_PREFIX: Final = "second"
 CLIENT_MACHINES: Final = ("client-1", "client-2")
 #: Few partitions, so that every coordinator is used, and the min.insync.replicas of `blumfeld up`. Compaction is
 #: off because the observer compares log bytes, except in seeds with stored topics.
@@ -40,6 +42,24 @@ SHARE_PROPERTIES: Final = {
     "group.share.record.lock.duration.ms": str(SHARE_LOCK_MS),
     "group.share.delivery.count.limit": str(SHARE_DELIVERY_LIMIT),
     "group.share.partition.max.record.locks": "100",
+}
+STREAMS_SESSION_MS: Final = 2500
+_STREAMS_PROPERTIES: Final = {
+    **GROUP_PROPERTIES,
+    "group.streams.session.timeout.ms": str(STREAMS_SESSION_MS),
+    "group.streams.heartbeat.interval.ms": "600",
+    "group.streams.initial.rebalance.delay.ms": "300",
+    "group.streams.num.standby.replicas": "1",
+}
+PASSWORD: Final = "secret"
+#: The clients of the other workloads do not log in, and may do everything.
+_ACCESS_PROPERTIES: Final = {
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "super.users": "User:ANONYMOUS",
+    "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-512",
+    "listener.name.sasl_plaintext.plain.sasl.jaas.config": (
+        f'org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="{PASSWORD}";'
+    ),
 }
 #: Frequent recovery points, because damage above them counts as an incomplete write; and a quick scrubber.
 HEALING_PROPERTIES: Final = {
@@ -228,13 +248,17 @@ class Scenario:
     #: Whether a script gives one node after another a wrong clock or wrong settings.
     nodes_differ: bool = False
     lasting: LastingPlan | None = None
+    streams: GroupPlan | None = None
+    changes_access: bool = False
+    #: The cluster to which a mirror copies. It has faults, but no clients of its own.
+    mirror_destination: "Scenario | None" = None
 
     def describe(self) -> str:
         lines = [
             f"seed {self.seed}: {self.duration_s} s, {self.weather}, syncs {self.sync_s}, {self.properties}",
             f"  writes {self.pause_s}, chores {self.chores_s}, changes of voters {self.voter_changes_s}",
             *["  nodes differ"] * self.nodes_differ,
-            *[f"  {self.lasting}"] * (self.lasting is not None),
+            *(f"  {each}" for each in (self.lasting, self.streams) if each),
         ]
         lines += [
             f"  {each}"
@@ -429,6 +453,44 @@ def draw_with_file_faults(seed: int, duration_s: float = 40.0) -> Scenario:
         faults=drawn.faults[::3],
     )
     return _with_file_faults(_with_disk_faults(light, _disk_faults(seed, duration_s)[-1:]), rng)
+
+
+def _draw_with_one_producer(seed: int, duration_s: float) -> Scenario:
+    """All faults of a seed, beside almost no load. The topic is flushed, so that all machines may lose power."""
+    drawn = draw_without_share_group(seed, duration_s)
+    return replace(
+        drawn,
+        topics=(replace(drawn.topics[0], group_commit=True),),
+        producers=0,
+        idempotent_producers=1,
+        consumers=0,
+        committers=0,
+        groups=(),
+        copying=None,
+        pause_s=(1.0, 2.0),
+        chores_s=None,
+    )
+
+
+def draw_with_streams_group(seed: int, duration_s: float = 40.0) -> Scenario:
+    drawn = _draw_with_one_producer(seed, duration_s)
+    group = draw_group(random.Random(seed), 0, (drawn.topics[0].name,), ("consumer",))
+    return replace(drawn, properties=drawn.properties | _STREAMS_PROPERTIES, streams=group)
+
+
+def draw_with_access_changes(seed: int, duration_s: float = 40.0) -> Scenario:
+    drawn = _draw_with_one_producer(seed, duration_s)
+    properties = _ACCESS_PROPERTIES | {"allow.everyone.if.no.acl.found": ("false", "true")[seed % 2]}
+    return replace(drawn, properties=drawn.properties | properties, changes_access=True)
+
+
+def draw_with_mirror(seed: int, duration_s: float = 40.0) -> Scenario:
+    source, destination = (
+        replace(drawn, properties=drawn.properties | GROUP_PROPERTIES | TRANSACTION_PROPERTIES)
+        for drawn in (_draw_with_one_producer(each, duration_s) for each in (seed, seed + 2**40))
+    )
+    faults = tuple(replace(each, other=each.other.replace("node", SECOND_PREFIX)) for each in destination.faults)
+    return replace(source, mirror_destination=replace(destination, faults=faults))
 
 
 def _with_voter_changes(drawn: Scenario) -> Scenario:

@@ -14,9 +14,9 @@ from tests.sim.wire import Weather
 SEEDS = range(1, 1 + len(LastingKind))
 
 
-@pytest.mark.parametrize("seed", SEEDS, ids=lambda seed: draw_lasting(seed).lasting.faults[0].kind.name)
-def test_the_cluster_goes_on_beside_each_kind_of_lasting_fault(seed):
-    drawn = draw_lasting(seed, 10.0)
+@pytest.mark.parametrize("seed_of_kind", SEEDS, ids=lambda seed: draw_lasting(seed).lasting.faults[0].kind.name)
+def test_the_cluster_goes_on_beside_each_kind_of_lasting_fault(seed_of_kind):
+    drawn = draw_lasting(seed_of_kind, 10.0)
     assert run(replace(drawn, lasting=replace(drawn.lasting, idle_s=0.0))).violation is None
 
 

@@ -16,9 +16,8 @@ from cluster.records.batch import iterate_batches
 from cluster.records.record import decode_records
 from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData
 from cluster.wire.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
-from cluster.wire.messages.topics import CreateTopicsRequest
 from tests.sim.administrator import Administrator
-from tests.sim.clients import NAMES_ONLY, Client, creatable
+from tests.sim.clients import NAMES_ONLY, Client, create_topics
 from tests.sim.committers import Committer
 from tests.sim.copiers import TARGET_PLAN, Copying
 from tests.sim.faults import Injector
@@ -315,32 +314,9 @@ class Workload:
     async def create_topics(self, timeout_s: float) -> bool:
         """Create the scenario's topics, and return whether that succeeded in time."""
         client, process = self.client()
-        done = False
-
-        async def create() -> None:
-            nonlocal done
-            deadline_s = client.now_s() + timeout_s
-            wanted = self._world.scenario.topics
-            if self._world.scenario.copying is not None:
-                wanted = (*wanted, TARGET_PLAN)
-            missing = {topic.name for topic in wanted}
-            while missing and client.now_s() < deadline_s:
-                request = CreateTopicsRequest(
-                    topics=tuple(creatable(topic) for topic in wanted if topic.name in missing),
-                    timeout_ms=2000,
-                )
-                try:
-                    response = await client.ask_anybody(request)
-                except ClientError:
-                    await client.pause()
-                    continue
-                made = (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS)
-                missing -= {topic.name for topic in response.topics if topic.error_code in made}
-                await client.pause()
-            done = not missing
-
-        await self._run(process, create())
-        return done
+        scenario = self._world.scenario
+        topics = scenario.topics if scenario.copying is None else (*scenario.topics, TARGET_PLAN)
+        return await self._run(process, create_topics(client, topics, client.now_s() + timeout_s))
 
     async def read_all(self, timeout_s: float) -> bool:
         """Read every partition from the beginning with a new client, and return whether that finished in time."""

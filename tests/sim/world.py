@@ -29,13 +29,14 @@ from tests.sim.host import SimClock, SimRng, SimSpawner
 from tests.sim.invariants import ObservedMachine, Observer
 from tests.sim.loop import Process, ProcessExit, SimLoop, Violation
 from tests.sim.net import SimNet
-from tests.sim.scenario import NODES, Scenario
+from tests.sim.scenario import NODES, SECOND_PREFIX, Scenario
 from tests.sim.store import SimStore
 from tests.sim.tcp import SimTcp
 from tests.sim.wire import Network
 
 CLIENT_PORT: Final = 9092
 CONTROLLER_PORT: Final = 9093
+LOGIN_PORT: Final = 9095
 CLUSTER_ID: Final = format_uuid(Uuid(b"simulated cluste"))
 #: The delay before a supervisor restarts a process.
 RESTART_S: Final = 0.5
@@ -73,15 +74,22 @@ class Machine:
 
 
 class World:
-    """The whole state of one run, except the faults and the clients."""
+    """The whole state of one run, except the faults and the clients.
 
-    def __init__(self, scenario: Scenario) -> None:
+    A second cluster shares the loop and the network of the world that it runs `beside`.
+    """
+
+    def __init__(self, scenario: Scenario, beside: "World | None" = None) -> None:
         self.scenario = scenario
-        self.loop = SimLoop()
         self.random = random.Random(scenario.seed * 7919 + 1)
-        self.network = Network(self.loop, self.random.randrange(1 << 30), scenario.weather)
-        self.loop.tcp = SimTcp(self.loop, self.network)
-        self.loop.set_exception_handler(self._on_unhandled)
+        self.prefix = "node" if beside is None else SECOND_PREFIX
+        if beside is None:
+            self.loop = SimLoop()
+            self.network = Network(self.loop, self.random.randrange(1 << 30), scenario.weather)
+            self.loop.tcp = SimTcp(self.loop, self.network)
+            self.loop.set_exception_handler(self._on_unhandled)
+        else:
+            self.loop, self.network = beside.loop, beside.network
         self.observer = Observer()
         self.store = SimStore(scenario.seed, self.network.at)
         self.machines = {node: self._machine(node) for node in NODES}
@@ -92,9 +100,9 @@ class World:
             medium.health.sync_s = self.scenario.sync_s
         return Machine(
             node=node,
-            name=f"node-{node}",
+            name=f"{self.prefix}-{node}",
             media=media,
-            config=_config(node, self.scenario.properties),
+            config=_config(node, self.scenario.properties, self.prefix),
             zero_ms=self.random.randrange(1 << 40),
         )
 
@@ -363,22 +371,25 @@ def _is_storage(error: BaseException | None, reason: str) -> bool:
     return isinstance(error, StorageFailed) or (isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EIO))
 
 
-def _config(node: int, properties: dict[str, str]) -> NodeConfig:
+def _config(node: int, properties: dict[str, str], prefix: str = "node") -> NodeConfig:
+    ports = {"PLAINTEXT": CLIENT_PORT, "CONTROLLER": CONTROLLER_PORT}
+    if "sasl.enabled.mechanisms" in properties:
+        ports["SASL_PLAINTEXT"] = LOGIN_PORT
     return node_config(
         BrokerProperties.of(
             {
                 "node.id": str(node),
                 "blumfeld.cluster.id": CLUSTER_ID,
-                "listeners": f"PLAINTEXT://node-{node}:{CLIENT_PORT},CONTROLLER://node-{node}:{CONTROLLER_PORT}",
+                "listeners": ",".join(f"{name}://{prefix}-{node}:{port}" for name, port in ports.items()),
                 # The simulated network carries inter-node messages, not the raw bytes that a shared port inspects.
                 "blumfeld.node.port": "0",
-                "controller.quorum.voters": ",".join(f"{each}@node-{each}:{CONTROLLER_PORT}" for each in NODES),
+                "controller.quorum.voters": ",".join(f"{each}@{prefix}-{each}:{CONTROLLER_PORT}" for each in NODES),
                 **properties,
             }
         )
     )
 
 
-def bootstrap() -> list[Endpoint]:
+def bootstrap(prefix: str = "node") -> list[Endpoint]:
     """Return the bootstrap servers."""
-    return [Endpoint(f"node-{node}", CLIENT_PORT) for node in NODES]
+    return [Endpoint(f"{prefix}-{node}", CLIENT_PORT) for node in NODES]
