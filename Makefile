@@ -21,25 +21,19 @@ SOURCES := $(shell find $(PACKAGES) -name '*.py' -o -name '*.[ch]' -o -path '*/s
 # Benchmarks measure what users install.
 MEASURED := $(if $(COMPILED),$(COMPILED_BUILD),$(DEFAULT_BUILD))
 MEASURE  := BENCH_COMMAND=$(abspath $(MEASURED))/bin/blumfeld $(BIN)/python
-# An end-to-end test waits for about half of its time.
-E2E      := $(BIN)/pytest -n 3 --dist loadfile --no-loadscope-reorder tests/e2e
 WITH_HELM := PATH="$$PATH:$(abspath $(HELM))/bin"
 NEEDS_MICROMAMBA = command -v micromamba >/dev/null || { echo "install micromamba, which fetches the programs for $(@D)"; exit 1; }
-# The unit tests that `make test` leaves to `make test-long`. Hypothesis marks the property tests.
-LONG     := long or hypothesis
-LONG_UNITS := $(BIN)/pytest -n auto --dist worksteal --durations 10 -m '$(LONG)'
-# These tests have no timeout in real time, so .ci/run can run their long ones at the lowest priority.
-UNTIMED  := $(addprefix tests/unit/,broker/coordinator broker/log broker/maintenance cluster/metadata cluster/wire \
-	controller/raft/test_damaged_files.py controller/raft/test_storm.py controller/raft/test_voter_changes.py)
+# Runs the pieces of tests/levels.py with the given names or levels.
+RUN      := $(BIN)/python -m tests.run_levels
 
 # Many images set this. Every process would then compile the tests, or an installed release, again.
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help demo check test test-long console package compiled test-compiled fuzz sanitize sim new-seeds new-outages mutants soak e2e chaos chaos-smoke interop same-faults compose chart release manifest helm bench bench-counts bench-smoke bench-tiered profile proto docs site coverage lock format clean
+.PHONY: help demo check test gate test-all entered test-long console package compiled test-compiled fuzz sanitize sim new-seeds new-outages mutants soak e2e chaos chaos-smoke interop same-faults compose chart release manifest helm bench bench-counts bench-smoke bench-tiered profile proto docs site coverage lock format clean
 
 help:            ## list the targets
-	@grep -hE '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 16
+	@grep -hE '^[a-z0-9-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## /\1\t/' | expand -t 16
 
 BUILD_INPUTS := pyproject.toml setup.py $(wildcard cluster/*.h cluster/*/*.[ch])
 
@@ -118,10 +112,14 @@ demo: $(VENV)/runtime          ## start three nodes, kill a leader under load, a
 
 check: lint units              ## lint, type checks, structure checks and the quick unit tests
 
-# mypy uses one processor, and leaves the other to the end-to-end tests.
-test: $(VENV)/development      ## check, and end-to-end tests of the main promises; needs only Python
-	@$(MAKE) --no-print-directory -j 2 lint promises
-	@$(MAKE) --no-print-directory units
+test: $(VENV)/development      ## the quick unit tests, and the README's promises on real nodes; needs only Python
+	@$(RUN) quick
+
+gate: $(VENV)/development      ## what .ci/run checks after `make test`
+	@$(RUN) gate
+
+test-all: $(VENV)/development  ## every piece of tests/levels.py, in hours; PICK='e2e chaos' for some, LEVEL=gate with fewer examples
+	@$(RUN) --level $(or $(LEVEL),all) $(or $(PICK),quick gate all)
 
 .PHONY: lint units promises
 lint: $(VENV)/development
@@ -130,23 +128,22 @@ lint: $(VENV)/development
 	$(BIN)/mypy
 
 units: $(VENV)/development
-	$(BIN)/pytest -n auto --dist worksteal -m 'not ($(LONG))' tests/test_tidy.py tests/soak tests/unit
+	@$(RUN) server-units other-units
 
 promises: $(VENV)/development
-	$(E2E) -m promise
+	@$(RUN) promises
 
 .PHONY: test-long-timed test-long-untimed
 test-long: test-long-timed test-long-untimed ## the unit tests and end-to-end tests that `make test` leaves out
 
 test-long-timed: $(VENV)/development
-	$(E2E) --durations 10 -m 'not promise'
-	$(LONG_UNITS) $(addprefix --ignore=,$(UNTIMED)) tests/unit
+	@$(RUN) --level all e2e slow-e2e long-units
 
 test-long-untimed: $(VENV)/development
-	$(LONG_UNITS) $(UNTIMED)
+	@$(RUN) --level all untimed-units
 
 e2e: $(VENV)/development       ## all end-to-end tests, with real processes, real clients and killed nodes
-	$(E2E)
+	@$(RUN) promises e2e slow-e2e
 
 console: $(VENV)/development   ## lint the console's page and test it in Chromium (needs Node.js, chromium); PICTURE=1 renews docs/console.png
 	$(BIOME) ci
@@ -176,12 +173,12 @@ sanitize: $(VENV)/development  ## the tests of the C modules under AddressSaniti
 
 sim: $(VENV)/development $(if $(COMPILED),$(COMPILED_SIM)/ready) ## simulated clusters under faults; SEED=n replays one, HOURS=h runs until the ledger has h hours, JOBS=n COMPILED=1
 	@$(if $(COMPILED),cd $(COMPILED_SIM) &&) $(SIMULATE) --jobs $(or $(JOBS),1) $(SIM)
-	@$(if $(HOURS)$(SEED),,$(BIN)/pytest -n $(or $(JOBS),1) tests/sim --ignore tests/sim/test_mutants.py)
+	@$(if $(HOURS)$(SEED),,$(BIN)/pytest -n $(or $(JOBS),1) tests/sim)
 
 SIMULATE := PYTHONHASHSEED=0 "$(CURDIR)/$(BIN)/python" -m tests.sim
 TRACES := $(SIMULATE) --count 6 --duration 15 --no-shrink | grep -oE '[0-9]+ steps, .*'
-# Run one seed, a number of simulated hours, or the default seeds that every change must pass.
-SIM_OPTIONS := $(if $(STORAGE),--storage) $(if $(DIFFERING),--differing) $(if $(LASTING),--lasting) $(if $(SCHEDULE),--schedule "$(abspath $(SCHEDULE))") $(if $(DURATION),--duration $(DURATION))
+# Run one seed, a number of simulated hours, or the first 200 seeds.
+SIM_OPTIONS := $(if $(WORKLOAD),--workload $(WORKLOAD)) $(if $(STORAGE),--storage) $(if $(DIFFERING),--differing) $(if $(LASTING),--lasting) $(if $(SCHEDULE),--schedule "$(abspath $(SCHEDULE))") $(if $(DURATION),--duration $(DURATION))
 SIM = $(if $(HOURS),--hours $(HOURS) $(SIM_OPTIONS),$(if $(SEED),--verbose \
 	--seed $(SEED) --count $(or $(COUNT),1) $(SIM_OPTIONS),--count $(or $(COUNT),200) --duration $(or $(DURATION),15)))
 
@@ -189,14 +186,17 @@ SIM = $(if $(HOURS),--hours $(HOURS) $(SIM_OPTIONS),$(if $(SEED),--verbose \
 DAY ?= $(shell echo $$(($$(date +%s) / 86400)))
 
 new-seeds: $(VENV)/development ## simulate the 500 seeds of today; COUNT=n JOBS=n DAY=n
-	$(SIMULATE) --jobs $(or $(JOBS),1) --seed $(DAY)000 --count $(or $(COUNT),500)
+	$(SIMULATE) --jobs $(or $(JOBS),1) --seed $(DAY)000 --count $(or $(COUNT),500) $(SIM_OPTIONS)
 
 new-outages: $(VENV)/development ## simulate the 200 outages of today; COUNT=n JOBS=n DAY=n
 	BLUMFELD_FIRST_OUTAGE=$$(($(DAY) * 200)) BLUMFELD_OUTAGES=$(or $(COUNT),200) \
 		$(BIN)/pytest -n $(or $(JOBS),1) tests/sim/test_guarantees.py -k test_no_outage
 
-mutants: $(VENV)/development   ## break one rule at a time and show which check detects it
-	@PYTHONHASHSEED=0 $(BIN)/python -m tests.sim.mutants
+mutants: $(VENV)/development   ## break one rule at a time and show which check of the gate detects it; PICK=name
+	@PYTHONHASHSEED=0 BLUMFELD_TEST_LEVEL=gate $(BIN)/python -m tests.sim.mutants $(PICK)
+
+entered: $(VENV)/development   ## the share of each package's functions that the gate's generated tests enter
+	@PYTHONHASHSEED=0 BLUMFELD_TEST_LEVEL=gate $(BIN)/python -m tests.entered
 
 soak: $(VENV)/development      ## ever new clients, groups, topics and users for MINUTES=n; fails if a node or a server still grows (Linux)
 	$(BIN)/python -m tests.soak --minutes $(or $(MINUTES),60)

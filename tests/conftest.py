@@ -1,21 +1,42 @@
-"""Settings for all tests: Hypothesis has no deadlines and generates the same examples in every run.
+"""Settings for all tests, and the selection of the tests of a piece of `levels.py`.
 
-`make fuzz` generates new examples. BLUMFELD_TEST_HALF=1 selects half of the parameter sets of every test; 2 the rest.
+Hypothesis has no deadlines and generates the same examples in every run; `make fuzz` generates new ones. The gate draws
+fewer examples, and fewer values of a parameter named `seed`. It leaves out no value of any other parameter.
 """
 
 import faulthandler
 import gc
+import math
 import os
-from collections import Counter
+from collections import defaultdict
 
 import pytest
 from _pytest.faulthandler import fault_handler_stderr_fd_key, get_timeout_config_value
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
+from tests.levels import GATE, LEVEL_VARIABLE, PIECES, QUICK, piece_of
+
+IS_GATE = os.environ.get(LEVEL_VARIABLE) == GATE
+
 settings.register_profile("fuzz", deadline=None, suppress_health_check=[HealthCheck.too_slow], print_blob=True)
-settings.register_profile("blumfeld", settings.get_profile("fuzz"), derandomize=True)
+settings.register_profile(
+    "blumfeld", settings.get_profile("fuzz"), derandomize=True, max_examples=30 if IS_GATE else 100
+)
 settings.load_profile("blumfeld")
+
+
+def pytest_addoption(parser):
+    parser.addoption("--piece", choices=[piece.name for piece in PIECES], help="run only the tests of this piece")
+
+
+def pytest_ignore_collect(collection_path, config):
+    """Spare a piece the import of a directory whose tests an earlier piece with the same marks takes."""
+    if (name := config.getoption("piece", None)) is None:
+        return None
+    own = next(piece for piece in PIECES if piece.name == name)
+    earlier = [piece for piece in PIECES[: PIECES.index(own)] if (piece.mark, piece.without) == (own.mark, own.without)]
+    return any(config.rootpath / path == collection_path for piece in earlier for path in piece.tests) or None
 
 
 def pytest_sessionstart():
@@ -40,16 +61,26 @@ def pytest_collection():
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config, items):
-    if not (half := os.environ.get("BLUMFELD_TEST_HALF")):
-        return
-    halves, seen = {"1": [], "2": []}, Counter()
+    pieces = {item: piece_of(item.nodeid, {mark.name for mark in item.iter_markers()}) for item in items}
+    for item, piece in pieces.items():
+        if piece is None:
+            raise pytest.UsageError(f"{item.nodeid} belongs to no level -> add it to a piece in tests/levels.py")
+    left_out = {item for item in items if config.getoption("piece", None) not in (None, pieces[item].name)}
+    if IS_GATE:
+        left_out.update(_with_later_seeds(item for item in items if pieces[item].level != QUICK))
+    config.hook.pytest_deselected(items=list(left_out))
+    items[:] = [item for item in items if item not in left_out]
+
+
+def _with_later_seeds(items):
+    """Yield the cases of each test function beyond the first quarter of its seeds."""
+    functions = defaultdict(lambda: defaultdict(list))
     for item in items:
-        function = item.nodeid.partition("[")[0]
-        # Taking every other case would always leave out the same value of a parameter that has two.
-        halves["2" if seen[function].bit_count() % 2 else "1"].append(item)
-        seen[function] += 1
-    items[:] = halves.pop(half)
-    config.hook.pytest_deselected(items=halves.popitem()[1])
+        if hasattr(item, "callspec") and "seed" in item.callspec.params:
+            functions[item.nodeid.partition("[")[0]][item.callspec.params["seed"]].append(item)
+    for by_seed in functions.values():
+        for cases in list(by_seed.values())[math.ceil(len(by_seed) / 4) :]:
+            yield from cases
 
 
 @pytest.hookimpl(tryfirst=True)

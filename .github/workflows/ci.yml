@@ -4,7 +4,6 @@ on:
   push:
     branches: [main]
   pull_request:
-  # The nightly run has all jobs, and `nightly` too.
   schedule:
     - cron: "17 2 * * *"
   workflow_dispatch:
@@ -15,6 +14,10 @@ permissions:
 concurrency:
   group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
+
+env:
+  # The level of tests/levels.py.
+  LEVEL: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 'gate' || 'all' }}
 
 jobs:
   test:
@@ -37,44 +40,48 @@ jobs:
         with:
           python-version: ${{ matrix.python }}
       - run: make test
-      - run: make test-long
+      - if: env.LEVEL == 'all'
+        run: make test-long
 
-  more:
-    name: make ${{ matrix.target }}
+  list:
     runs-on: ubuntu-latest
-    timeout-minutes: 40
+    outputs:
+      pieces: ${{ steps.list.outputs.pieces }}
+    steps:
+      - uses: actions/checkout@v4
+      - id: list
+        run: echo "pieces=$(python3 -m tests.run_levels --json gate "$LEVEL")" >>"$GITHUB_OUTPUT"
+
+  piece:
+    name: ${{ matrix.piece.name }}
+    needs: list
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
     strategy:
       fail-fast: false
       matrix:
-        target: ["sim JOBS=4", "package", "chart", "site", "console", "test-compiled", "interop PICK='not long'", "compose"]
+        piece: ${{ fromJSON(needs.list.outputs.pieces) }}
     steps:
       - uses: actions/checkout@v4
         with:
-          # `make package` imports the modules of all releases, whose names are in the history.
           fetch-depth: 0
       - uses: actions/setup-python@v5
         with:
           python-version: "3.11"
-      - if: startsWith(matrix.target, 'interop')
-        run: sudo apt-get update -qq && sudo apt-get install -y -qq --no-install-recommends kcat
-      - run: make ${{ matrix.target }}
+      - uses: mamba-org/setup-micromamba@v2
+      - run: sudo apt-get update -qq && sudo apt-get install -y -qq --no-install-recommends ${{ join(matrix.piece.packages, ' ') }}
+      - run: ${{ matrix.piece.needs_root && 'sudo -E' || '' }} env "PATH=$PATH" make test-all PICK=${{ matrix.piece.name }}
         env:
           CHROMIUM: google-chrome
 
-  nightly:
-    name: make ${{ matrix.target }}
-    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+  # A slow leak shows only in a run that is longer than a piece may be.
+  long-soak:
+    if: github.event_name == 'schedule'
     runs-on: ubuntu-latest
-    timeout-minutes: 240
-    strategy:
-      fail-fast: false
-      matrix:
-        target: ["new-seeds JOBS=4", "new-outages JOBS=4", "mutants", "sanitize FUZZ=1", "fuzz FOR=20", "same-faults", "soak MINUTES=120"]
+    timeout-minutes: 150
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
         with:
           python-version: "3.11"
-      - if: matrix.target == 'same-faults'
-        run: sudo apt-get update -qq && sudo apt-get install -y -qq --no-install-recommends kcat
-      - run: make ${{ matrix.target }}
+      - run: make soak MINUTES=120

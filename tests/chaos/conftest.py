@@ -8,10 +8,6 @@ from tests.chaos.experiment import ROWS, table
 from tests.chaos.machine import NotAllowed
 
 
-def pytest_configure(config: pytest.Config) -> None:
-    config.addinivalue_line("markers", "smoke: the chaos tests that run for every change")
-
-
 @pytest.hookimpl(wrapper=True)
 def pytest_pyfunc_call() -> Generator[None, object, object]:
     try:

@@ -4,6 +4,7 @@ import json
 from contextlib import ExitStack
 from pathlib import Path
 
+import pytest
 from confluent_kafka import Producer
 
 from cluster.storage import RESERVE_FILE
@@ -11,6 +12,7 @@ from tests.e2e.harness import blumfeld, running_cluster
 from tests.e2e.test_damage import NODES, data, small_disk
 
 
+@pytest.mark.smoke
 def test_real_disks_that_a_compacted_topic_fills_free_themselves(tmp_path: Path) -> None:
     disk_bytes, value_bytes, keys = 24 << 20, 100_000, 10
     with ExitStack() as stack:

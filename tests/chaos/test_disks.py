@@ -19,6 +19,7 @@ JOURNAL = "/__cluster_metadata/"
 GROUP_COMMIT = {"flush.messages": "1"}
 
 
+@pytest.mark.smoke
 def test_a_leader_with_a_full_disk_resigns_and_rejoins_when_there_is_space(tmp_path: Path) -> None:
     with Lab(tmp_path) as lab, experiment(lab, "the disk of a leader is full") as trial:
         leader = lab.leader(TOPIC)

@@ -7,6 +7,7 @@ import os
 from collections.abc import Iterator, Mapping
 
 import pytest
+from _pytest.runner import runtestprotocol
 from confluent_kafka.admin import AdminClient
 
 from tests.e2e.harness import running_cluster
@@ -18,12 +19,22 @@ from tests.interop.runs import Read, Target, Written, read_all, write_all
 pytest.register_assert_rewrite("tests.interop.members")
 
 
-def pytest_configure(config: pytest.Config) -> None:
-    config.addinivalue_line("markers", "long: takes minutes, and is excluded by PICK='not long'")
-    config.addinivalue_line(
-        "markers", "retry(cause, text): .ci/run retries it once if a third-party client fails with this text"
-    )
-    config.addinivalue_line("markers", "may_hang(cause): .ci/run retries it once if a third-party client hangs")
+def pytest_runtest_protocol(item, nextitem):
+    """Run a test once more, with new fixtures, if it has failed in the way that is known of a third-party client."""
+    if item.get_closest_marker("retry") is None:
+        return None
+    item.ihook.pytest_runtest_logstart(nodeid=item.nodeid, location=item.location)
+    reports = runtestprotocol(item, log=False, nextitem=nextitem)
+    failed = [report for report in reports if report.failed]
+    if failed and all(getattr(report, "is_known_failure", False) for report in failed):
+        item.warn(pytest.PytestWarning(f"retried after a known failure:\n{failed[0].longreprtext[-1000:]}"))
+        # pytest has no public way to end the fixtures; its version is pinned.
+        item.session._setupstate.teardown_exact(None)
+        reports = runtestprotocol(item, log=False, nextitem=nextitem)
+    for report in reports:
+        item.ihook.pytest_runtest_logreport(report=report)
+    item.ihook.pytest_runtest_logfinish(nodeid=item.nodeid, location=item.location)
+    return True
 
 
 @pytest.hookimpl(wrapper=True)
@@ -34,13 +45,6 @@ def pytest_runtest_makereport(item, call):
         text = "\n".join((call.excinfo.exconly(), report.capstdout, report.capstderr, report.caplog))
         report.is_known_failure = is_known_failure(item.iter_markers("retry"), text)
     return report
-
-
-def pytest_terminal_summary(terminalreporter):
-    """Name the failures that `.ci/run` may retry."""
-    for report in (*terminalreporter.getreports("failed"), *terminalreporter.getreports("error")):
-        if getattr(report, "is_known_failure", False):
-            terminalreporter.write_line(f"KNOWN {report.nodeid}")
 
 
 @pytest.fixture(scope="session")

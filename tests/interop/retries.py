@@ -1,6 +1,6 @@
 """Known causes of test failures in third-party clients.
 
-`.ci/run` retries a test only if it has one of these marks, and has failed in the way that the mark describes.
+`conftest.py` retries a test only if it has such a mark, and has failed in the way that the mark describes.
 """
 
 import re
@@ -13,8 +13,6 @@ SESSION_EXPIRY = pytest.mark.retry(
     # The words with which clients report that they were removed from their group.
     text=r"(?i)session (timed out|expired)|unknown[_ ]?member|CommitFailed|not aware of this member|ASSIGNMENT_LOST",
 )
-#: Its failure has no text: the test hangs until its process is ended.
-CLOSE_DEADLOCK = pytest.mark.may_hang("librdkafka can deadlock when a client is closed")
 
 
 def is_known_failure(marks: Iterable[pytest.Mark], text: str) -> bool:

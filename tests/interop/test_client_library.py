@@ -22,7 +22,7 @@ from tests.interop.apache_kafka import running_kafka
 from tests.interop.console import tool
 from tests.interop.programs import run_program
 from tests.interop.python_members import load_partitions
-from tests.interop.retries import CLOSE_DEADLOCK, SESSION_EXPIRY
+from tests.interop.retries import SESSION_EXPIRY
 
 PARTITIONS = 6
 WAIT_S = 60.0
@@ -305,7 +305,6 @@ def kafka_python(on: Scenario, kind: str) -> _Thread:
     ids=lambda value: value if isinstance(value, str) else value.__name__,
 )
 @SESSION_EXPIRY
-@CLOSE_DEADLOCK
 def test_other_clients_share_a_group_with_ours(
     bootstrap: str, other: Callable[[Scenario, str], _Thread], kind: str, first: str
 ) -> None:

@@ -20,10 +20,10 @@ from client.admin.admin import ConfigChange, ConfigResource, ResourceType
 from client.admin.groups import GroupDescription
 from cluster.errors import KafkaError
 from tests.e2e.harness import Cluster, blumfeld, running_cluster, wait_for
-from tests.interop.retries import CLOSE_DEADLOCK, SESSION_EXPIRY
+from tests.interop.retries import SESSION_EXPIRY
 from tests.interop.slow_network import slow_network
 
-pytestmark = [SESSION_EXPIRY, CLOSE_DEADLOCK]
+pytestmark = SESSION_EXPIRY
 
 SETTINGS = {
     "min.insync.replicas": "2",

@@ -1,16 +1,25 @@
-"""Only a marked test that fails with the text of its mark is offered for a retry."""
+"""Only a marked test that fails with the text of its mark is retried."""
 
+import re
 import subprocess
 import sys
 from pathlib import Path
 
 TESTS = """
 import sys
+import pytest
 from tests.interop.retries import SESSION_EXPIRY
 
+CLUSTERS = []
+
+@pytest.fixture(scope="module")
+def cluster():
+    CLUSTERS.append(None)
+
 @SESSION_EXPIRY
-def test_known_error():
-    raise RuntimeError("UNKNOWN_MEMBER_ID")
+def test_known_error(cluster):
+    if len(CLUSTERS) == 1:
+        raise RuntimeError("UNKNOWN_MEMBER_ID")
 
 @SESSION_EXPIRY
 def test_known_output():
@@ -31,5 +40,5 @@ def test_a_failure_with_another_text_gets_no_retry(tmp_path):
     (tmp_path / "test_sample.py").write_text(TESTS)
     command = [sys.executable, "-m", "pytest", "-p", "tests.interop.conftest", "-n", "1", str(tmp_path)]
     output = subprocess.run(command, cwd=Path(__file__).parents[2], capture_output=True, text=True, check=False).stdout
-    known = {line.rpartition("::")[2] for line in output.splitlines() if line.startswith("KNOWN ")}
-    assert ("4 failed" in output, known) == (True, {"test_known_error", "test_known_output"}), output
+    known = set(re.findall(r"::(\w+)\n.*retried after a known failure", output))
+    assert ("3 failed, 1 passed" in output, known) == (True, {"test_known_error", "test_known_output"}), output

@@ -1,0 +1,125 @@
+"""The one list of all checks. The Makefile, `.ci/run` and the hosted workflow run it through `run_levels.py`.
+
+A test belongs to the first piece that matches it, so the order matters.
+"""
+
+from collections.abc import Collection
+from dataclasses import dataclass
+
+#: `make test`, `.ci/run` and `make test-all`. Each also runs the pieces of the levels before its own.
+LEVELS = QUICK, GATE, ALL = "quick", "gate", "all"
+#: Tells a piece the level of the run. Generated tests draw fewer examples in the gate, and may draw more in `all`.
+LEVEL_VARIABLE = "BLUMFELD_TEST_LEVEL"
+#: The lane of pieces without timeouts in real time. It gets the processor time that real nodes leave idle.
+BACKGROUND = "background"
+
+
+@dataclass(frozen=True)
+class Piece:
+    """A shell command of at most 30 minutes, in which `{pytest}` runs the piece's tests."""
+
+    name: str
+    level: str
+    command: str = "{pytest}"
+    #: Directories, files and test functions.
+    tests: tuple[str, ...] = ()
+    #: If given, only the tests with this mark.
+    mark: str = ""
+    #: Tests with one of these marks are left to later pieces.
+    without: tuple[str, ...] = ()
+    #: The lanes of a level run at the same time, and the pieces of a lane one after another.
+    lane: str = "main"
+    #: Debian's packages, without which the piece fails or skips tests.
+    packages: tuple[str, ...] = ()
+    needs_root: bool = False
+
+    def matches(self, test_id: str, marks: Collection[str]) -> bool:
+        if (self.mark and self.mark not in marks) or any(each in marks for each in self.without):
+            return False
+        return any(test_id.startswith(each) and test_id[len(each) :][:1] in ("", "/", ":", "[") for each in self.tests)
+
+
+def piece_of(test_id: str, marks: Collection[str] = ()) -> Piece | None:
+    return next((piece for piece in PIECES if piece.matches(test_id, marks)), None)
+
+
+def _in(directory: str, names: str) -> tuple[str, ...]:
+    return tuple(f"tests/{directory}/{name}" for name in names.split())
+
+
+#: Hypothesis marks the property tests itself.
+_LONG = ("long", "hypothesis")
+_ON_ALL_CORES = "{pytest} -n auto --dist worksteal"
+#: A test of real nodes waits for about half of its time, and the tests of a file share a cluster.
+_BY_FILE = "{pytest} -n 3 --dist loadfile --no-loadscope-reorder"
+_WITH_CLIENTS = f"tests/interop/install.sh && {_BY_FILE}"
+
+_UNTIMED_UNITS = _in(
+    "unit",
+    """broker/coordinator broker/log broker/maintenance cluster/metadata cluster/wire
+    controller/raft/test_damaged_files.py controller/raft/test_storm.py controller/raft/test_voter_changes.py""",
+)
+_SLOW_E2E = _in(
+    "e2e",
+    """test_verdicts_for_services.py test_mirror_stories.py test_busy_backup.py test_moves_beside_others.py""",
+)
+#: Each foreign client writes, reads and joins a group; Kafka Streams runs; the responses are compared with Kafka's.
+_EACH_CLIENT = _in(
+    "interop",
+    """test_streams_restore.py test_same_responses.py test_matrix.py test_librdkafka_faults.py test_share_groups.py
+    test_groups.py::test_a_group_resumes_at_its_committed_offsets
+    test_consumer_protocol.py::test_nothing_is_lost_when_the_coordinator_is_killed
+    test_exactly_once.py::test_each_record_is_copied_once_when_brokers_and_copiers_are_killed test_retries.py""",
+)
+_OTHER_BUILDS = tuple(
+    f"tests/package/test_installed.py::{name}"
+    for name in (
+        "test_without_a_compiler_it_is_plain_python_and_says_so",
+        "test_it_works_with_the_oldest_libraries_that_it_allows",
+        "test_the_sdist_and_the_repository_build_the_same_wheel",
+    )
+)
+_CHAOS = {"packages": ("iptables",), "needs_root": True}
+_CLIENTS = {"packages": ("kcat",)}
+
+PIECES = (
+    Piece("promises", QUICK, "{pytest} -n 2 --dist loadfile --no-loadscope-reorder", ("tests/e2e",), mark="promise"),
+    # Two processes without xdist, whose workers would each collect all tests.
+    Piece("server-units", QUICK, tests=_in("unit", "broker controller node testkit tools"), without=_LONG, lane="2"),
+    Piece("other-units", QUICK, tests=("tests/test_tidy.py", "tests/soak", "tests/unit"), without=_LONG, lane="3"),
+    Piece("lint", GATE, "make lint"),
+    Piece("proto", GATE, "make proto && git diff --exit-code -- cluster/rpc"),
+    Piece("site", GATE, "make site"),
+    Piece("chart", GATE, "make chart", ("tests/helm/test_chart.py",)),
+    Piece("stories", GATE, f"PYTHONHASHSEED=0 {_ON_ALL_CORES}", ("tests/sim",), lane=BACKGROUND),
+    Piece("untimed-units", GATE, _ON_ALL_CORES, _UNTIMED_UNITS, lane=BACKGROUND),
+    # These mix many workloads, and seed 23 also checks that a run is deterministic.
+    Piece("mixed-seeds", GATE, "make sim SEED=14 COUNT=10 DURATION=15 JOBS=2", lane=BACKGROUND),
+    Piece("long-units", GATE, _ON_ALL_CORES, ("tests/unit",), packages=("prometheus",)),
+    Piece("slow-e2e", ALL, _BY_FILE, _SLOW_E2E, packages=("postgresql",)),
+    Piece("e2e", GATE, _BY_FILE, ("tests/e2e",), packages=("iptables", "prometheus")),
+    Piece("console", GATE, "make console", ("tests/console",), packages=("chromium",)),
+    Piece("chaos-smoke", GATE, tests=("tests/chaos",), mark="smoke", **_CHAOS),
+    Piece("chaos", ALL, tests=("tests/chaos",), **_CHAOS),
+    Piece("each-client", GATE, _WITH_CLIENTS, _EACH_CLIENT, **_CLIENTS),
+    Piece("same-faults", ALL, _WITH_CLIENTS, ("tests/interop/test_same_faults.py",), **_CLIENTS),
+    Piece("long-interop", ALL, _WITH_CLIENTS, ("tests/interop",), mark="long", **_CLIENTS),
+    Piece("interop", ALL, _WITH_CLIENTS, ("tests/interop",), **_CLIENTS),
+    Piece("other-builds", ALL, tests=_OTHER_BUILDS),
+    Piece("package", GATE, tests=("tests/package",)),
+    Piece("image", GATE, f"{LEVEL_VARIABLE}={GATE} make compose"),
+    Piece("containers", ALL, "make compose", ("tests/containers",)),
+    Piece("compiled", ALL, "make test-compiled", ("tests/compiled",)),
+    Piece("helm", ALL, "make helm", ("tests/helm/test_cluster.py",), needs_root=True),
+    Piece("seeds", ALL, "make sim SEED=1 COUNT=200 DURATION=15 JOBS=2"),
+    Piece("mutants", ALL, "make mutants"),
+    Piece("new-seeds", ALL, "make new-seeds COUNT=150 JOBS=2"),
+    *(
+        Piece(f"new-{workload}-seeds", ALL, f"make new-seeds WORKLOAD={workload} COUNT=100 JOBS=2")
+        for workload in ("streams", "access", "mirror")
+    ),
+    Piece("new-outages", ALL, "make new-outages JOBS=2"),
+    Piece("sanitize", ALL, "make sanitize FUZZ=1"),
+    Piece("fuzz", ALL, "make fuzz FOR=20"),
+    Piece("soak", ALL, "make soak MINUTES=25"),
+)
