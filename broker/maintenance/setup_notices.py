@@ -70,7 +70,9 @@ class SetupNotices:
 
     def _waits_for_disks(self, image: MetadataImage) -> list[tuple[str, str]]:
         own = image.brokers.get(self._broker_id)
-        if own is not None and own.directory_epoch and image.offset != self._scanned_offset:
+        if own is None or not own.directory_epoch:
+            return []
+        if image.offset != self._scanned_offset:
             self._scanned_offset, self._waits = image.offset, list(_find_waits(image))
         return self._waits
 

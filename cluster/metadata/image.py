@@ -66,7 +66,7 @@ class BrokerImage:
     in_controlled_shutdown: bool
     #: None if the broker runs the first 0.1.0 (66422b8), which does not report the id.
     directory_id: Uuid | None = None
-    #: The broker epoch at which this log directory replaced a previous one, or 0 if it was never replaced.
+    #: The broker epoch at which this log directory replaced a previous one, or 0 if no such loss is of interest.
     directory_epoch: int = 0
     #: The value of blumfeld.machine.
     machine_name: str | None = None
@@ -438,6 +438,7 @@ class _Builder:
             in_controlled_shutdown=broker.in_controlled_shutdown if shutdown is None else shutdown,
             is_disk_full=broker.is_disk_full if record.is_disk_full is None else record.is_disk_full,
             setup=record.setup or broker.setup,
+            directory_epoch=0 if record.is_disk_restored else broker.directory_epoch,
         )
 
     def _apply_config(self, record: ConfigRecord) -> None:

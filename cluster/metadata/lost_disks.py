@@ -26,16 +26,18 @@ def waits_for_nothing(image: MetadataImage, partition: PartitionImage) -> bool:
     return has_lost_its_logs(image, partition) and not awaited_disks(image, partition)
 
 
-def is_loss_final(image: MetadataImage, broker: BrokerImage) -> bool:
+def is_loss_final(broker: BrokerImage) -> bool:
     """Return whether nothing is left to wait for, now that `broker` has lost the directory of this registration.
 
     A container that has run without its volume has an ephemeral directory, but that volume is still awaited.
     """
-    if broker.setup is None or not broker.setup.is_ephemeral:
-        return False
-    return not _may_regain_disk(broker) or not any(
-        each.leader == NO_LEADER and broker.broker_id in set(each.replicas).difference(each.last_eligible)
-        for _, _, each in image.partitions()
+    return broker.setup is not None and broker.setup.is_ephemeral and not _may_regain_disk(broker)
+
+
+def is_disk_restored(image: MetadataImage, broker: BrokerImage) -> bool:
+    """Return whether a former disk of this broker, which might have been awaited, has nothing to add any more."""
+    return _may_regain_disk(broker) and all(
+        broker.broker_id in each.isr for _, _, each in image.partitions() if broker.broker_id in each.replicas
     )
 
 

@@ -129,6 +129,8 @@ class BrokerRegistrationChangeRecord:
     in_controlled_shutdown: bool | None = None
     is_disk_full: bool | None = None
     setup: BrokerSetup | None = None
+    #: Whether a directory that replaced a lost one has all records again, which resets `directory_epoch`.
+    is_disk_restored: bool = False
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

@@ -120,20 +120,22 @@ class RegisterBrokerRecord(_message.Message):
     def __init__(self, broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., broker_epoch: _Optional[int] = ..., listeners: _Optional[_Iterable[_Union[Listener, _Mapping]]] = ..., node_endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., rack: _Optional[str] = ..., feature_level_max: _Optional[int] = ..., directory_id: _Optional[bytes] = ..., machine_name: _Optional[str] = ..., setup: _Optional[_Union[BrokerSetup, _Mapping]] = ..., is_loss_final: bool = ...) -> None: ...
 
 class BrokerRegistrationChangeRecord(_message.Message):
-    __slots__ = ("broker_id", "broker_epoch", "fenced", "in_controlled_shutdown", "is_disk_full", "setup")
+    __slots__ = ("broker_id", "broker_epoch", "fenced", "in_controlled_shutdown", "is_disk_full", "setup", "is_disk_restored")
     BROKER_ID_FIELD_NUMBER: _ClassVar[int]
     BROKER_EPOCH_FIELD_NUMBER: _ClassVar[int]
     FENCED_FIELD_NUMBER: _ClassVar[int]
     IN_CONTROLLED_SHUTDOWN_FIELD_NUMBER: _ClassVar[int]
     IS_DISK_FULL_FIELD_NUMBER: _ClassVar[int]
     SETUP_FIELD_NUMBER: _ClassVar[int]
+    IS_DISK_RESTORED_FIELD_NUMBER: _ClassVar[int]
     broker_id: int
     broker_epoch: int
     fenced: bool
     in_controlled_shutdown: bool
     is_disk_full: bool
     setup: BrokerSetup
-    def __init__(self, broker_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., fenced: bool = ..., in_controlled_shutdown: bool = ..., is_disk_full: bool = ..., setup: _Optional[_Union[BrokerSetup, _Mapping]] = ...) -> None: ...
+    is_disk_restored: bool
+    def __init__(self, broker_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., fenced: bool = ..., in_controlled_shutdown: bool = ..., is_disk_full: bool = ..., setup: _Optional[_Union[BrokerSetup, _Mapping]] = ..., is_disk_restored: bool = ...) -> None: ...
 
 class UnregisterBrokerRecord(_message.Message):
     __slots__ = ("broker_id", "broker_epoch")
