@@ -6,10 +6,12 @@ import fcntl
 import os
 import random
 import socket
+import tempfile
 import threading
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -538,3 +540,17 @@ def test_a_private_disk_hides_its_earlier_and_its_new_files_from_other_users(tmp
     replace_file(disk, "journal", b"keys")
     disk.close()
     assert [path.stat().st_mode & 0o077 for path in (tmp_path, tmp_path / "journal")] == [0, 0]
+
+
+@pytest.mark.parametrize(
+    ("free", "can_create", "expected"),
+    [(-1, True, (0, 0)), (2**64 - 1, True, (0, 0)), (0, True, (0, 0)), (0, False, (0, 900)), (5, True, (5, 900))],
+)
+def test_inodes_are_limited_only_if_their_count_is_credible(tmp_path, monkeypatch, free, can_create, expected):
+    def refuse(**_):
+        raise OSError(errno.ENOSPC, "no inodes")
+
+    monkeypatch.setattr(os, "statvfs", lambda _: SimpleNamespace(f_files=900, f_favail=free))
+    if not can_create:
+        monkeypatch.setattr(tempfile, "TemporaryFile", refuse)
+    assert HostDisk(str(tmp_path)).inodes() == expected
