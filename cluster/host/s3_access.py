@@ -51,9 +51,14 @@ def s3_access(settings: StoreSettings, environment: Mapping[str, str]) -> S3Acce
     endpoints = [("the URL", parameters.get("endpoint"))]
     endpoints += [(variable, environment.get(variable)) for variable in _ENDPOINT_VARIABLES]
     given_region = parameters.get("region") or environment.get("AWS_REGION") or environment.get("AWS_DEFAULT_REGION")
-    name = environment.get("AWS_PROFILE") or "default"
+    named = environment.get("AWS_PROFILE") or environment.get("AWS_DEFAULT_PROFILE")
+    name = named or "default"
     # A node whose settings have the keys takes nothing from a profile that nobody has named.
-    profile = _read_profile(name, environment) if settings.keys is None or environment.get("AWS_PROFILE") else {}
+    profile = _read_profile(name, environment) if settings.keys is None or named else {}
+    if profile is None:
+        if name != "default" and not (settings.keys or environment.get("AWS_ACCESS_KEY_ID")):
+            raise StoreError(f"the profile {name} is in none of AWS's files: correct or remove AWS_PROFILE")
+        profile = {}
     endpoints.append((f"the profile {name}", profile.get("endpoint_url")))
     endpoint_source, endpoint = next((each for each in endpoints if each[1]), ("", None))
     keys, keys_source = _find_keys(settings, environment, name, profile)
@@ -102,23 +107,25 @@ def _find_keys(
     return None, f"the machine's role, because neither AWS_ACCESS_KEY_ID nor the profile {name} has keys"
 
 
-def _read_profile(name: str, environment: Mapping[str, str]) -> dict[str, str]:
-    """Return the values of a profile. A file that cannot be opened counts as empty."""
+def _read_profile(name: str, environment: Mapping[str, str]) -> dict[str, str] | None:
+    """Return the values of a profile, or None if no file has it. A file that cannot be opened counts as empty."""
     directory = os.path.join(environment.get("HOME") or os.path.expanduser("~"), ".aws")
     config = environment.get("AWS_CONFIG_FILE") or os.path.join(directory, "config")
     credentials = environment.get("AWS_SHARED_CREDENTIALS_FILE") or os.path.join(directory, "credentials")
     values: dict[str, str] = {}
-    for path, section in ((config, name if name == "default" else f"profile {name}"), (credentials, name)):
+    is_found = False
+    for path, section in (*[(config, name)] * (name == "default"), (config, f"profile {name}"), (credentials, name)):
         parser = configparser.RawConfigParser(strict=False)
         try:
-            parser.read(path, encoding="utf-8")
+            parser.read(os.path.expanduser(path), encoding="utf-8")
         except (configparser.Error, UnicodeError):
             # The parser's message quotes the line, which may hold a secret.
             raise StoreError(f"{path} is malformed: it takes lines such as [default] and key = value") from None
         if parser.has_section(section):
+            is_found = True
             values.update(parser[section])
         # A profile may name a section with an endpoint for each service, in indented lines.
         services = parser.get(f"services {values.get('services')}", "s3", fallback="")
         if match := re.search(r"^endpoint_url\s*=\s*(\S+)", services, re.MULTILINE):
             values["endpoint_url"] = match[1]
-    return values
+    return values if is_found else None

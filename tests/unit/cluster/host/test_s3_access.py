@@ -89,3 +89,15 @@ def test_a_region_must_fit_into_a_header_and_into_amazons_host_name(access):
     with pytest.raises(StoreError, match="is not the name of a region"):
         access(AWS_DEFAULT_REGION='"us-east-1"')
     assert access(AWS_REGION="default:cold", AWS_ENDPOINT_URL="http://ceph").region is None
+
+
+def test_a_misspelt_profile_does_not_select_the_role_of_the_machine(access):
+    with pytest.raises(StoreError, match="the profile wrok is in none"):
+        access(AWS_PROFILE="wrok")
+
+
+def test_a_profile_is_found_by_the_other_spellings_of_amazons_tools(access, tmp_path, monkeypatch):
+    assert access(AWS_DEFAULT_PROFILE="work").keys == ("c", "d", None)
+    monkeypatch.setenv("HOME", str(tmp_path))
+    (tmp_path / "other").write_text("[profile default]\nregion = eu-north-1\n")
+    assert access(AWS_CONFIG_FILE="~/other").region == "eu-north-1"
