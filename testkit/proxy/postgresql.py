@@ -23,13 +23,17 @@ _MESSAGE_BYTES_MAX: Final = 64 * 2**20
 _MARKER: Final = re.compile(rb"blumfeld_fault_(\w{5})_(\d)")
 #: ParseComplete, BindComplete, CloseComplete and CommandComplete.
 _COMPLETIONS: Final = b"123C"
-_LITERAL_OR_COMMENT: Final = re.compile(r"'[^']*'|--[^\n]*|/\*.*?(?:\*/|\Z)", re.DOTALL)
+_LITERAL_OR_COMMENT: Final = re.compile(
+    r"'[^']*'|(?<![\w$])(\$(?:[^\W\d]\w*)?\$).*?(?:\1|\Z)|--[^\n]*|/\*.*?(?:\*/|\Z)", re.DOTALL
+)
 _WRITE: Final = re.compile(
     r"(?:with\b.*?[()]\s*)?(?:delete\s+from\b|(insert|merge|update|call)(?:\s+(?:into|only))?\s+([\w.]+))"
     r"|(copy)\s+([\w.]+)[^()]*?(?:\([^()]*\))?\s*\bfrom\s+stdin",
     re.DOTALL,
 )
 _BOUNDARY: Final = re.compile(r"(begin|start)\b|(commit|end)\b|(rollback|abort)\b(?!.*\bto\b)", re.DOTALL)
+#: The relay does not see what these statements run.
+_OPAQUE: Final = re.compile(r"(?:execute|do)\b")
 _VERBS: Final = ("begin", "commit", "rollback")
 
 
@@ -49,7 +53,7 @@ def _statements(sql: bytes) -> list[_Statement]:
             found.append(_Statement("write", f"{command.upper()} {table}" if table else ""))
         elif boundary := _BOUNDARY.match(text):
             found.append(_Statement(_VERBS[(boundary.lastindex or 0) - 1]))
-        else:
+        elif not _OPAQUE.match(text):
             found.append(_Statement("read"))
     return found
 

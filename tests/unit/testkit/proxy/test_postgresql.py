@@ -48,6 +48,9 @@ def execute(name):
         ("copy bills to stdout", "READ", ""),
         ("prepare p as insert into bills values ($1)", "READ", ""),
         ("commit", "UNKNOWN", ""),
+        ("EXECUTE store(1)", "UNKNOWN", ""),
+        ("DO $$ BEGIN INSERT INTO bills VALUES (1); END $$", "UNKNOWN", ""),
+        ("select $1, $a$ $$; insert into bills $a$", "READ", ""),
         ("-- ping", "UNKNOWN", ""),
     ],
 )
