@@ -7,6 +7,7 @@ Source: tcp(7), and `struct tcp_info` in linux/tcp.h.
 """
 
 import asyncio
+import errno
 import fcntl
 import socket
 import struct
@@ -98,7 +99,13 @@ def _kernel_queue(connection: socket.socket) -> _KernelQueue | None:
         info = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO.size)
         return _TCP_INFO.unpack(info.ljust(_TCP_INFO.size, b"\0"))
 
-    state, acknowledged_bytes, received_bytes = counters()
+    try:
+        state, acknowledged_bytes, received_bytes = counters()
+    except OSError as error:
+        if error.errno == errno.EBADF:
+            raise
+        # WSL 1 has no TCP_INFO.
+        return None
     # Each connection has received a request.
     if not received_bytes:
         return None
