@@ -37,6 +37,8 @@ RUN mkdir -m 775 -p /etc/blumfeld /var/lib/blumfeld /var/lib/kafka /var/lib/kafk
         /bitnami/kafka/data /kafka /var/lib/zookeeper /var/lib/zookeeper/data /bitnami/zookeeper /data \
         /opt/zookeeper-3.4.13/data \
     && chown -R 1000:0 /var/lib/blumfeld /var/lib/kafka /bitnami /kafka /var/lib/zookeeper /data /opt/zookeeper-*
+# Apache's image writes into these by default, under any user id.
+RUN install -d -m 777 -o 1000 -g 0 /tmp/kafka-logs /tmp/kraft-combined-logs
 COPY --from=build /installed/usr/local /usr/local
 COPY deploy/server.properties /etc/blumfeld/server.properties
 COPY deploy/health.py /usr/local/bin/blumfeld-health
@@ -53,7 +55,8 @@ COPY deploy/kafka-tool /usr/local/lib/blumfeld/
 RUN cd /usr/local/lib/blumfeld && python -m compileall -q . && mkdir -p /opt/kafka/bin /opt/bitnami/kafka/bin \
     && link() { for at in /usr/bin /opt/kafka/bin /opt/bitnami/kafka/bin; do \
         ln -s "$1" "$at/$2" && ln -s "$1" "$at/$2.sh" || exit 1; done; } \
-    && for name in kafka-server-start zookeeper-server-start; do link "/etc/confluent/docker/$name" "$name"; done \
+    && for name in kafka-server-start kafka-storage zookeeper-server-start; do \
+        link "/etc/confluent/docker/$name" "$name"; done \
     && names=$(python -c "from kafka_tools.__main__ import *; print(*TOOLS, *OTHERS)") \
     && for name in $names; do link "$PWD/kafka-tool" "$name"; done
 

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable
 from importlib import import_module
 from pathlib import Path
 from types import ModuleType
-from typing import NoReturn
+from typing import Any, NoReturn
 
 from blumfeld import Endpoint
 
@@ -21,12 +21,36 @@ def internal(name: str) -> ModuleType:
     return import_module(Endpoint.__module__.removesuffix("cluster.ids") + name)
 
 
+class _StoreOnce(argparse.Action):
+    def __call__(self, parser: Any, namespace: argparse.Namespace, values: Any, option: str | None = None) -> None:
+        if self.dest in parser.given:
+            raise ToolError(f"{option} is given more than once, but takes one value")
+        parser.given.add(self.dest)
+        setattr(namespace, self.dest, values)
+
+
 class Parser(argparse.ArgumentParser):
-    """Like Kafka's tools, it accepts the unique beginning of an option. `ours` is the command that can do more."""
+    """Like Kafka's tools, it accepts the unique beginning of an option, one dash for two, and stray blank arguments.
+
+    `ours` is the command that can do more.
+    """
 
     def __init__(self, name: str, ours: str) -> None:
         self._advice = f"This image has only the common options of {name}; `blumfeld {ours} --help` has more."
         super().__init__(prog=name, epilog=self._advice)
+        self.given: set[str] = set()
+        self.register("action", None, _StoreOnce)
+
+    def parse_args(self, args: Any = None, namespace: Any = None) -> Any:
+        options, rest = self.parse_known_args([self._with_two_dashes(each) for each in args], namespace)
+        if unknown := " ".join(rest).strip():
+            self.error(f"unrecognized arguments: {unknown}")
+        return options
+
+    def _with_two_dashes(self, word: str) -> str:
+        name = word.partition("=")[0]
+        is_long = len(name) > 2 and any(each.startswith(f"-{name}") for each in self._option_string_actions)
+        return f"-{word}" if is_long else word
 
     def add_connection(self, *, servers: Iterable[str] = (), file: Iterable[str] = ()) -> None:
         """`servers` and `file` are further names of the two options."""

@@ -6,6 +6,7 @@ import pytest
 
 from cli.container.__main__ import main
 from deploy.kafka_tools.__main__ import main as tool
+from deploy.kafka_tools.options import Parser
 
 REMOVE = "To run a node, remove this service's command"
 
@@ -32,3 +33,12 @@ def test_a_missing_script_has_a_cure(tmp_path, monkeypatch, capsys, program, cur
 def test_the_start_of_zookeeper_has_a_cure(capsys):
     assert tool("zkServer", ["start-foreground"]) == 1
     assert "remove this service's command" in capsys.readouterr().err
+
+
+def test_a_tool_takes_one_dash_and_blank_arguments_but_no_second_value(capsys):
+    parser = Parser("kafka-topics", "topic")
+    parser.add_connection()
+    options = parser.parse_args(["-bootstrap-server=a:1", " ", "-command", "-1", ""])
+    assert vars(options) == {"bootstrap_server": "a:1", "command_config": "-1"}
+    assert tool("kafka-topics", ["-delete", "--topic", "a", "-topic", "b"]) == 1
+    assert "--topic is given more than once" in capsys.readouterr().err
