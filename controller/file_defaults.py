@@ -43,7 +43,7 @@ def _values_of_files(context: Context, starting_id: int | None = None) -> dict[s
             # The absence of a broker must not weaken what a write needs.
             if not broker.fenced or broker.broker_id == starting_id or each.key == MIN_INSYNC_REPLICAS:
                 texts.setdefault(each.key, []).extend([each.value] if each.value else [])
-    if MIN_INSYNC_REPLICAS in texts and not texts[MIN_INSYNC_REPLICAS]:
+    if MIN_INSYNC_REPLICAS in texts:
         texts[MIN_INSYNC_REPLICAS].append(str(context.stamp.min_insync_replicas))
     return {key: _safest(key, values) if values else None for key, values in texts.items()}
 

@@ -46,7 +46,8 @@ class SetupNotices:
         file, key, dynamic = self._file, BROKER_KEYS.get(name), image.broker_config(self._broker_id)[name]
         is_explicit = not file.explicit.keys().isdisjoint((name, *COARSER_UNIT_KEYS.get(name, ())))
         is_passed = name in file.list(CLUSTER_DEFAULTS)
-        if key is None or key.type is ConfigType.PASSWORD or not (is_explicit or is_passed):
+        is_from_files = name in image.cluster_value(FILE_DEFAULTS).split(",")
+        if key is None or key.type is ConfigType.PASSWORD or not (is_explicit or (is_passed and not is_from_files)):
             return
         own = file.topic_default(_TOPIC_KEYS_BY_BROKER_KEY[name]) if name in COARSER_UNIT_KEYS else file.text(name)
         try:
@@ -58,7 +59,7 @@ class SetupNotices:
         source, cure = "a dynamic config", f"blumfeld cluster config --unset {name}"
         if name in image.configs.get((ResourceType.BROKER, str(self._broker_id)), {}):
             cure += f" --broker {self._broker_id}"
-        elif name in image.cluster_value(FILE_DEFAULTS).split(","):
+        elif is_from_files:
             source, cure = "another node's file", f"blumfeld cluster config --set {name}={own}"
         elif name == _MIN_INSYNC_REPLICAS and not is_passed:
             cure = f"blumfeld cluster config --set {name}={own}"

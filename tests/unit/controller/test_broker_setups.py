@@ -132,6 +132,13 @@ def test_the_file_of_a_stopped_broker_counts_only_for_min_insync_replicas():
     assert (world.image.cluster_value(UNCLEAN), world.image.cluster_value(MIN_ISR)) == ("", "2")
 
 
+@pytest.mark.parametrize("file", [{}, {MIN_ISR: "1"}])
+def test_no_broker_lowers_the_min_insync_replicas_of_the_controllers_file(file):
+    world = World(min_insync_replicas=2)
+    start(world, 1, PASSING | file)
+    assert (world.image.cluster_value(MIN_ISR), bool(log_of(world, PASSING | file))) == ("2", bool(file))
+
+
 def test_a_value_that_an_earlier_release_copied_follows_the_file_or_is_named():
     world = stopped_cluster({})
     alter(world, UNCLEAN, "true")
