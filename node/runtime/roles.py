@@ -19,7 +19,7 @@ import uvloop
 
 from broker.log.log_dir import check_owner, claim_directory
 from broker.maintenance.disk_watchdog import DiskWatchdog
-from broker.metadata.link.session import RegistrationRefused
+from broker.metadata.link.context import RegistrationRefused
 from broker.network.listener import SecurePort
 from broker.replication.frames import FOLLOW_METHOD
 from broker.requests.latencies import RequestLatencies

@@ -4,14 +4,19 @@ import asyncio
 from collections.abc import Callable
 
 from broker.metadata.link.addresses import ControllerAddresses
+from cluster.errors import KafkaError
 from cluster.ids import Endpoint, Uuid
 from cluster.metadata.commands import RegisterBroker
 from cluster.metadata.records import BrokerSetup, Listener
 from cluster.metadata.releases import CURRENT
-from cluster.seams import Clock, Net, Rng
+from cluster.seams import Clock, ExpectedFatalError, Net, Rng
 from cluster.structures.value_class import value_class
 from cluster.tasks.backoff import exponential_ms, with_jitter
 from cluster.timeouts import DEFAULT_TIMEOUTS, Timeouts
+
+
+class RegistrationRefused(KafkaError, ExpectedFatalError):
+    """The controller will never accept this broker's registration."""
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

@@ -4,8 +4,9 @@ import asyncio
 import logging
 
 from broker.metadata.link.addresses import ControllerAddresses
-from broker.metadata.link.context import LinkContext, LinkSettings
+from broker.metadata.link.context import LinkContext, LinkSettings, RegistrationRefused
 from cluster.diagnostics.outage import WarningSchedule
+from cluster.errors import ErrorCode
 from cluster.ids import Endpoint, controller_name
 from cluster.metadata.controller_status import request_status
 from cluster.net.failures import cancel_and_wait
@@ -17,6 +18,9 @@ log = logging.getLogger(__name__)
 
 #: How many searches for the active controller run before the backoff grows. They cover a normal election.
 _QUICK_SEARCHES = 10
+_OTHER_CLUSTER = "it belongs to another cluster"
+#: For so long, stale names may lead to the controllers of another cluster.
+REPLACED_AFTER_MS = 15_000
 
 
 async def discover_cluster_id(net: Net, clock: Clock, controllers: ControllerAddresses, settings: LinkSettings) -> str:
@@ -78,6 +82,7 @@ class ControllerDiscovery:
         self._streams: dict[str, tuple[int, Stream]] = {}
         #: The error from each address that did not respond during the last search.
         self._errors: dict[Endpoint, str] = {}
+        self._has_met_own_cluster = False
 
     def forget(self, controller_id: int, hint: int | None = None) -> None:
         """Note that `controller_id` is not the active controller, and try `hint` next."""
@@ -151,6 +156,7 @@ class ControllerDiscovery:
     async def _search(self) -> None:
         """Ask all controllers again and again. A slow one delays no other, and its late response still counts."""
         attempts, outage = 0, WarningSchedule(self._settings.warn_after_ms)
+        replaced = WarningSchedule(REPLACED_AFTER_MS)
         requests: dict[asyncio.Task[None], tuple[Endpoint, int]] = {}
         try:
             while self.controller_id is None:
@@ -160,6 +166,8 @@ class ControllerDiscovery:
                     request.result()
                 addresses = self._context.controllers.candidates(failed=self._errors)
                 self._errors = {address: error for address, error in self._errors.items() if address in addresses}
+                if replaced.due(all(self._errors.get(each) == _OTHER_CLUSTER for each in addresses), now_ms):
+                    self._on_replaced()
                 asked_ms = dict(requests.values())
                 for address in addresses:
                     if address in asked_ms:
@@ -182,13 +190,28 @@ class ControllerDiscovery:
         except (Unavailable, ValueError) as error:
             self._errors[address] = str(error)
             return
-        if not controllers.is_configured(address) and status.cluster_id not in ("", self._context.identity.cluster_id):
-            self._errors[address] = "it belongs to another cluster"
+        own_id = self._context.identity.cluster_id
+        self._has_met_own_cluster |= bool(own_id) and status.cluster_id == own_id
+        # At the start, the refused registration names both clusters.
+        is_checked = self._has_met_own_cluster or not controllers.is_configured(address)
+        if is_checked and status.cluster_id not in ("", own_id):
+            self._errors[address] = _OTHER_CLUSTER
             return
         self._errors.pop(address, None)
         controllers.on_status(address, status)
         if status.active:
             self.on_active(status.node_id)
+
+    def _on_replaced(self) -> None:
+        """End a container, which would otherwise count as healthy. A server goes on, as without any controller."""
+        text = (
+            "all controllers belong to another cluster now. If they have lost their data, as in a container without a "
+            "volume, give them a volume; then empty this broker's directory, or keep its records with "
+            "`blumfeld salvage --help`"
+        )
+        if self._context.identity.setup is not None:
+            raise RegistrationRefused(ErrorCode.INCONSISTENT_CLUSTER_ID, text)
+        log.error("%s", text)
 
     def _set_controller(self, controller_id: int) -> None:
         log.info("broker %d: the active controller is %d", self._context.identity.broker_id, controller_id)

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Protocol
 
-from broker.metadata.link.context import LinkContext
+from broker.metadata.link.context import LinkContext, RegistrationRefused
 from broker.metadata.link.discovery import ControllerDiscovery
 from broker.metadata.link.submitter import CommandSubmitter
 from broker.metadata.link.watch import MetadataWatch
@@ -23,17 +23,13 @@ from cluster.metadata.messages import (
 )
 from cluster.metadata.serde import codec
 from cluster.net.failures import cancel_and_wait
-from cluster.seams import ExpectedFatalError, Stream, StreamBroken, Unavailable
+from cluster.seams import Stream, StreamBroken, Unavailable
 from cluster.timeouts import ATTEMPT_MS
 
 log = logging.getLogger(__name__)
 
 #: Registration errors that a retry cannot fix. They end the process.
 _FATAL_ERRORS = (ErrorCode.INCONSISTENT_CLUSTER_ID, ErrorCode.INVALID_REGISTRATION, ErrorCode.UNSUPPORTED_VERSION)
-
-
-class RegistrationRefused(KafkaError, ExpectedFatalError):
-    """The controller will never accept this broker's registration."""
 
 
 class LogReports(Protocol):

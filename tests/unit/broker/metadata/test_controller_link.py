@@ -2,11 +2,12 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from dataclasses import replace
 
 import pytest
 
 from broker.metadata.controller_link import ControllerLink
-from broker.metadata.link import watch
+from broker.metadata.link import discovery, watch
 from broker.metadata.link.addresses import ControllerAddresses
 from broker.metadata.link.context import BrokerIdentity, LinkSettings
 from broker.replication.leaderless import LeaderlessLogs
@@ -15,7 +16,7 @@ from cluster.ids import Endpoint, Uuid
 from cluster.metadata.commands import CreateTopics, NewTopic, UnregisterBroker
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.messages import SESSION, Heartbeat
-from cluster.metadata.records import NO_LEADER, Listener
+from cluster.metadata.records import NO_LEADER, BrokerSetup, Listener
 from cluster.metadata.results import TopicsCreated
 from cluster.metadata.serde import codec
 from cluster.seams import StreamBroken, UnknownOutcome
@@ -29,7 +30,13 @@ class Broker:
     """A controller link and the callbacks that it has made."""
 
     def __init__(
-        self, controllers: Controllers, broker_id: int, life: int = 1, previous_epoch: int = -1, cluster_id: str = ""
+        self,
+        controllers: Controllers,
+        broker_id: int,
+        life: int = 1,
+        previous_epoch: int = -1,
+        cluster_id: str = "",
+        setup=None,
     ) -> None:
         self.broker_id = broker_id
         self.spawner = Spawner()
@@ -52,6 +59,7 @@ class Broker:
                 listeners=(Listener(name="PLAINTEXT", host="broker", port=9092),),
                 node_endpoint=self.endpoint,
                 previous_broker_epoch=previous_epoch,
+                setup=setup,
             ),
             settings=LinkSettings(),
             on_image=lambda new, old: self.images.append((new, old)),
@@ -417,6 +425,33 @@ def test_a_broker_of_another_cluster_gives_up() -> None:
         await broker.kill()
 
     story(scenario)
+
+
+@pytest.mark.parametrize(
+    ("setup", "replaced", "seconds", "ends"),
+    [(BrokerSetup(), 3, 20, True), (BrokerSetup(), 3, 10, False), (BrokerSetup(), 1, 20, False), (None, 3, 20, False)],
+)
+def test_a_container_ends_if_all_controllers_stay_those_of_another_cluster(monkeypatch, setup, replaced, seconds, ends):
+    request_status, cluster_id = discovery.request_status, "wMBf8xL2QJ-q1lqGPcNkVA"
+
+    async def status_of_others(net, address, timeout_ms):
+        status = replace(await request_status(net, address, timeout_ms), active=False)
+        return replace(status, cluster_id="another") if address in list(VOTERS.values())[:replaced] else status
+
+    async def scenario(controllers):
+        await controllers.start()
+        await controllers.until(lambda: controllers.image.cluster_id)
+        broker = Broker(controllers, 1, cluster_id=cluster_id, setup=setup)
+        search = broker.link._discovery
+        broker.spawner.spawn(search.run(), "discovery")
+        await controllers.until(lambda: search.controller_id)
+        monkeypatch.setattr(discovery, "request_status", status_of_others)
+        search.forget(search.controller_id)
+        await asyncio.sleep(seconds)
+        assert ["salvage" in str(each) for each in broker.spawner.failures] == [True] * ends
+        await broker.kill()
+
+    story(scenario, blumfeld_cluster_id=cluster_id)
 
 
 def test_an_unregistered_broker_that_still_runs_registers_again() -> None:
