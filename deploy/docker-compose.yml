@@ -71,6 +71,7 @@ services:
     command: console -b node-1:9092,node-2:9092,node-3:9092 --host 0.0.0.0 --port ${CONSOLE_PORT:-19080}
     environment:
       BLUMFELD_CONSOLE_TOKEN: ${BLUMFELD_CONSOLE_TOKEN:-}
+      SCHEMA_REGISTRY_URL: http://schema-registry:8081
     ports:
       - "127.0.0.1:${CONSOLE_PORT:-19080}:${CONSOLE_PORT:-19080}"
     # The image's health check is for nodes.

@@ -63,6 +63,7 @@ def run(bootstrap: str, container: str, console_container: str) -> None:
 
     blumfeld("topic", "create", TOPIC, "-p", str(PARTITIONS), "-r", "3", "-b", bootstrap, "--timeout=80s")
     console = Console(wait_until(lambda: "#token=" in (text := docker("logs", console_container)) and text, "token"))
+    assert "orders-value" in str(console.get("subjects")), "the console does not show the registry"
     console.post("load/start")
     with Load(bootstrap, TOPIC, PARTITIONS) as load:
         wait_for_writes(load, console)

@@ -9,7 +9,6 @@ The exit code is 0 if clients inside and outside the containers can read the wri
 pass, and the nodes stop on request.
 """
 
-import json
 import sys
 import tempfile
 import time
@@ -22,7 +21,7 @@ from typing import Any
 from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient
 
-from deploy.containers import TIMEOUT_S, docker, run_command, wait_until
+from deploy.containers import TIMEOUT_S, Project, docker, wait_until
 from testkit.local.free_ports import free_ports
 
 IMAGE = "blumfeld"
@@ -194,32 +193,12 @@ def zookeeper(port: int) -> Example:
     return Example("zookeeper", services, f"localhost:{port}", "kafka-1:9093", topics=topics, others=others)
 
 
-class Project:
-    """The containers of one example."""
-
-    def __init__(self, example: Example, compose: Sequence[str], directory: Path) -> None:
-        services = {
-            name: {"image": IMAGE, **service} for name, service in {**example.services, **example.others}.items()
-        }
-        file = directory / "docker-compose.yml"
-        # JSON is valid YAML.
-        file.write_text(json.dumps({"version": "2.4", "services": services, "volumes": example.volumes}))
-        self._name = f"blumfeld-{example.name}"
-        self._compose = [*compose, "-p", self._name, "-f", str(file)]
-
-    def compose(self, *arguments: str) -> str:
-        return run_command(*self._compose, *arguments)
-
-    def container(self, service: str) -> str:
-        """Ask Docker, which starts much faster than docker-compose."""
-        label = "--filter=label=com.docker.compose"
-        return docker("ps", "-aq", f"{label}.project={self._name}", f"{label}.service={service}")
-
-
 def check(example: Example, compose: Sequence[str]) -> str:
     """Run the example and return a summary of the result."""
     with tempfile.TemporaryDirectory() as directory:
-        project = Project(example, compose, Path(directory))
+        project = Project(example.name, compose, Path(directory))
+        services = {**example.services, **example.others}
+        project.write({name: {"image": IMAGE, **service} for name, service in services.items()}, example.volumes)
         started = time.monotonic()
         try:
             project.compose("up", "-d")

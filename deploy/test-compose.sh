@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Runs three containers under load, kills and restarts one, and checks that no acknowledged record is lost. Then tests
-# compose files that were written for other Kafka images, and the Testcontainers modules that PICK selects (default all).
+# the lives of compose files (LIVES=all for more than a sample), files that were written for other Kafka images, and the
+# Testcontainers modules that PICK selects (default all). BLUMFELD_TEST_LEVEL=gate ends after the first life.
 #
 # Uses this machine's Docker engine, or starts a private one. Uses the image python:3.11-slim, or builds a substitute
 # if no registry is reachable. PYTHON is an interpreter with confluent-kafka (default .venv/bin/python).
@@ -60,6 +61,7 @@ from blumfeld.broker.network import connection
 assert ssl.create_default_context().cert_store_stats()["x509_ca"], "the image trusts no certificate authority"
 assert os.path.exists("/var/lib/dpkg/status"), "scanners find no list of packages"
 assert not shutil.which("gcc"), "the compiler is in the image"
+assert all(map(shutil.which, ("/bin/kafka-storage", "/etc/confluent/docker/ensure"))), "start scripts miss a path"
 assert connection.__file__.endswith(".py" if sys.argv[1] == "0" else ".so"), connection.__file__' "$BLUMFELD_COMPILE"
 
 # container SERVICE: print the id of a service's container. Docker starts much faster than docker-compose.
@@ -106,6 +108,25 @@ register
 quietly "$WORK/down.log" $COMPOSE down -v -t 0
 IS_DOWN=1
 echo "$SECONDS s  the failover has passed"
+
+# lives CHOICE: take compose files through restarts, new containers and edits.
+lives() {
+  "$PYTHON" -m deploy.lives "$1" $COMPOSE 2>"$WORK/lives.log" || {
+    tail -n 120 "$WORK/lives.log" >&2
+    exit 1
+  }
+}
+lives one
+echo "$SECONDS s  one life has passed"
+if [ "${BLUMFELD_TEST_LEVEL:-}" = gate ]; then
+  exit
+fi
+
+git archive -o "$WORK/released.tar" "$("$PYTHON" -c 'from tests.e2e.test_upgrade import LAST_RELEASE; print(LAST_RELEASE)')"
+quietly "$WORK/released.log" docker build -t blumfeld-released -f deploy/Dockerfile \
+  --build-arg BASE --build-arg BLUMFELD_COMPILE=0 - <"$WORK/released.tar"
+lives "${LIVES:-sample}"
+echo "$SECONDS s  the lives that begin with the last release have passed"
 
 "$PYTHON" -m deploy.others $COMPOSE 2>"$WORK/others.log" || {
   tail -n 60 "$WORK/others.log" >&2

@@ -50,7 +50,7 @@ def _node(node_id: int, roles: str, voters: str, volume: str, **more: str) -> Se
     return Service(variables | more, volume, "broker" in roles, "controller" in roles)
 
 
-_LOGS = "/tmp/kraft-combined-logs"
+_LOGS = "/var/lib/kafka/data"
 _THREE_VOTERS = "1@kafka-1:9093,2@kafka-2:9093,3@kafka-3:9093"
 SHAPES = {
     "single": {"kafka-1": _node(1, "broker,controller", "1@kafka-1:9093", "/tmp/kafka-logs")},
