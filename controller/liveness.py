@@ -22,6 +22,7 @@ broken stream is what makes failover take less than a second.
 
 from enum import Enum, auto
 
+from cluster.config.further_brokers import ID_STEP
 from cluster.ids import Endpoint, Uuid
 from cluster.metadata.commands import FailedBroker
 from cluster.metadata.image import BrokerImage, MetadataImage
@@ -143,13 +144,15 @@ class Liveness:
             state.probe_reason = "it did not connect to the new controller"
 
     def on_controller_replaced(self, node_id: int, now_ms: int, *, has_hung_up: bool) -> list[Effect]:
-        """Probe the broker on node `node_id`, whose controller this one has replaced. Both often die together."""
-        state = self._brokers.get(node_id)
-        if state is None or state.broker.fenced:
+        """Probe the brokers on node `node_id`, whose controller this one has replaced. They often die together."""
+        if node_id not in self._brokers:
             return []
-        state.grace_until_ms, state.is_suspected = now_ms, has_hung_up
-        # The others are probed too, so that they are no longer in doubt when this broker is to be fenced.
-        probed = [each for each in self._brokers.values() if each is state or self._is_in_doubt(each, now_ms)]
+        host = self._brokers[node_id].broker.node_endpoint.host
+        for broker_id, state in self._brokers.items():
+            if node_id in (broker_id, broker_id % ID_STEP) and state.broker.node_endpoint.host == host:
+                state.grace_until_ms, state.is_suspected = now_ms, has_hung_up
+        # The others are probed too, so that they are no longer in doubt when those brokers are to be fenced.
+        probed = [each for each in self._brokers.values() if self._is_in_doubt(each, now_ms)]
         return [probe for each in probed for probe in self._probe(each, now_ms)]
 
     def deactivate(self) -> None:

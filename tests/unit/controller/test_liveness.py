@@ -1,6 +1,7 @@
 """The liveness state machine: leases, suspected brokers and probes."""
 
 from collections.abc import Callable
+from dataclasses import replace
 
 import pytest
 
@@ -391,3 +392,14 @@ def test_a_session_that_ended_during_a_stall_of_the_controller_is_no_sign_of_dea
     case.tick(30_000 + ticks_first)
     _SIGNS_OF_DEATH["its session ends"](case)
     assert not _fences(case.tick(31_100) + case.probed(1, SILENCE))
+
+
+def test_all_brokers_of_a_dead_controllers_node_are_suspected():
+    case = Case(brokers=1)
+    first = case.world.image.brokers[1]
+    case.liveness.activate(
+        replace(case.world.image, brokers={1: first, 1001: replace(first, broker_id=1001)}), case.now
+    )
+    case.liveness.on_controller_replaced(1, case.now, has_hung_up=True)
+    case.liveness.on_probe(1001, first.broker_epoch, SILENCE, case.now)
+    assert [broker_id for broker_id, _ in _fences(case.probed(1, SILENCE))] == [1, 1001]
