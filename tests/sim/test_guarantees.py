@@ -196,8 +196,13 @@ def test_a_power_cut_after_a_move_loses_no_record_that_its_target_had_missed(abs
         site.sync(1)
         await site.admin.alter_partition_reassignments({T0: (2,)})
         assert state().isr == (1,)
+        # A replica that catches up before its metadata shows the move is not synced.
+        to_leader = "node-2", site.image.brokers[1].node_endpoint
+        site.world.network.hide(*to_leader)
         for link in links:
             site.world.network.heal(*link)
+        await site.until(lambda: replica().is_awaited_by_move)
+        site.world.network.reveal(*to_leader)
         await site.until(lambda: state().replicas == (2,))
         await site.down(dict.fromkeys(NODES, "power"))
         site.up(*NODES)
