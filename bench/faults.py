@@ -28,7 +28,7 @@ ACKS = ("all", "1")
 
 
 class TunedKafka(clusters.Kafka):
-    """Apache Kafka with Blumfeld's session timeout."""
+    """Apache Kafka with the session timeout of `blumfeld up`."""
 
     name = "Apache Kafka, 2 s session"
 

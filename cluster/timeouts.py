@@ -16,7 +16,7 @@ ELECTION_MS: Final = 2000
 
 class Timeouts(NamedTuple):
     #: broker.session.timeout.ms
-    lease_ms: int = 2000
+    lease_ms: int
 
     @property
     def silence_ms(self) -> int:
@@ -39,4 +39,5 @@ class Timeouts(NamedTuple):
         return max(self.fencing_ms, 15_000)
 
 
-DEFAULT_TIMEOUTS: Final = Timeouts()
+#: Those of a local cluster. A node passes its own to each part.
+DEFAULT_TIMEOUTS: Final = Timeouts(2000)

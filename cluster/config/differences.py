@@ -104,7 +104,7 @@ OWN_KEYS: Final[Mapping[str, str]] = {
         blumfeld.cluster.defaults blumfeld.defaults.from.files
     """,
     "The active controller uses its value, and no value loses a record.": """
-        broker.session.timeout.ms auto.leader.rebalance.enable leader.imbalance.check.interval.seconds
+        auto.leader.rebalance.enable leader.imbalance.check.interval.seconds
         leader.imbalance.per.broker.percentage blumfeld.balance.enable blumfeld.balance.settle.ms
         blumfeld.balance.replace.after.ms blumfeld.balance.moves.max
     """,
@@ -130,7 +130,7 @@ OWN_KEYS: Final[Mapping[str, str]] = {
         remote.log.manager.copy.max.bytes.per.second remote.fetch.max.wait.ms replica.lag.time.max.ms
         replica.fetch.max.bytes blumfeld.replica.in.flight.max.bytes controlled.shutdown.enable
         leader.replication.throttled.rate follower.replication.throttled.rate blumfeld.balance.bytes.per.second
-        broker.heartbeat.interval.ms producer.id.expiration.check.interval.ms
+        broker.session.timeout.ms broker.heartbeat.interval.ms producer.id.expiration.check.interval.ms
         transaction.remove.expired.transaction.cleanup.interval.ms offsets.retention.check.interval.ms
         offsets.commit.timeout.ms share.coordinator.write.timeout.ms group.initial.rebalance.delay.ms
         group.consumer.session.timeout.ms group.consumer.heartbeat.interval.ms group.consumer.assignment.interval.ms

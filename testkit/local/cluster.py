@@ -271,6 +271,8 @@ def _base_properties(cluster: LocalCluster, node: LocalNode) -> dict[str, str]:
         "log.dir": str(node.directory / "data"),
         "default.replication.factor": str(replicas),
         "min.insync.replicas": "2" if replicas == 3 else "1",
+        # Pauses and cuts are what a local cluster is for, so they take effect sooner than on servers.
+        "broker.session.timeout.ms": "2000",
     }
 
 

@@ -329,6 +329,7 @@ def _properties(node: LocalNode) -> dict[str, str]:
         "default.replication.factor": "3",
         "min.insync.replicas": "2",
         "offsets.topic.replication.factor": "3",
+        "broker.session.timeout.ms": "2000",
         # Short enough that a stalled follower leaves the ISR during a test.
         "replica.lag.time.max.ms": "4000",
     }

@@ -167,6 +167,8 @@ class TwinCluster:
             "controller.quorum.voters": f"{CONTROLLER}@{controller}",
             "controller.listener.names": "CONTROLLER",
             "listener.security.protocol.map": _PROTOCOLS,
+            # The lease of `blumfeld up`, with which the differences act within these short states.
+            **({} if self._is_kafka else {"broker.session.timeout.ms": 2000}),
             "auto.create.topics.enable": "false",
             "group.initial.rebalance.delay.ms": 0,
             "offsets.topic.num.partitions": 1,

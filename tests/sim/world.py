@@ -384,6 +384,7 @@ def _config(node: int, properties: dict[str, str], prefix: str = "node") -> Node
                 # The simulated network carries inter-node messages, not the raw bytes that a shared port inspects.
                 "blumfeld.node.port": "0",
                 "controller.quorum.voters": ",".join(f"{each}@{prefix}-{each}:{CONTROLLER_PORT}" for each in NODES),
+                "broker.session.timeout.ms": "2000",
                 **properties,
             }
         )

@@ -35,6 +35,7 @@ class Controllers:
             "process.roles": "controller",
             "listeners": f"CONTROLLER://{VOTERS[node_id]}",
             "controller.quorum.voters": voters,
+            "broker.session.timeout.ms": "2000",
             **self._keys,
         }
 
