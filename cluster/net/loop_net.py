@@ -105,7 +105,8 @@ class LoopNet:
         timeouts: Timeouts = DEFAULT_TIMEOUTS,
     ) -> None:
         self._timeouts = timeouts
-        self.handshake_s = timeouts.progress_ms / 1000
+        #: A node sends at once, but may be slow. A port that is shared with clients can set a shorter time.
+        self.first_bytes_s = timeouts.progress_ms / 1000
         self._name = name
         self._methods = frozenset(methods)
         self._grpc = calls or GrpcNet(name, timeouts)
@@ -268,7 +269,7 @@ class LoopNet:
         connection.receive_budget = UNAUTHENTICATED_BYTES_MAX
         loop = asyncio.get_running_loop()
         self._unauthenticated[connection] = loop.call_later(
-            self.handshake_s, connection.abort, "it did not authenticate in time"
+            self._timeouts.progress_ms / 1000, connection.abort, "it did not authenticate in time"
         )
         return connection
 

@@ -60,7 +60,7 @@ class NodeServer(Protocol):
     """Serves the connections of other nodes."""
 
     #: A connection that sends nothing for this long is from a client.
-    handshake_s: float
+    first_bytes_s: float
 
     async def accept(self, connection: socket.socket, address: Endpoint, is_tls: bool) -> None:
         """Take ownership of the socket. Never raises OSError."""
@@ -189,7 +189,7 @@ class Port:
         if self._nodes is None:
             return False
         try:
-            async with asyncio.timeout(timeout_s or self._nodes.handshake_s):
+            async with asyncio.timeout(timeout_s or self._nodes.first_bytes_s):
                 while (first := await peek(client)) and is_node(first) is None:  # noqa: ASYNC110
                     # A socket with unread bytes is always readable, so there is no event to wait for.
                     await asyncio.sleep(_PARTIAL_POLL_S)

@@ -278,7 +278,10 @@ def _build_net(role: str, config: NodeConfig, spawner: TaskSpawner) -> tuple[Loo
         spawner.spawn(task, task_name)
     if role == "controller":
         return LoopNet(name, _STREAMS, security=auth, kafka_clients=KafkaClientRefusal, timeouts=config.timeouts), auth
-    return LoopNet(name, _STREAMS, security=auth, timeouts=config.timeouts), auth
+    net = LoopNet(name, _STREAMS, security=auth, timeouts=config.timeouts)
+    if (idle_ms := config.properties.integer("connections.max.idle.ms")) > 0:
+        net.first_bytes_s = min(net.first_bytes_s, max(idle_ms, config.timeouts.silence_ms) / 1000)
+    return net, auth
 
 
 def _run(role: str, config: NodeConfig, build: Callable[[StallWatch], Server]) -> int:
