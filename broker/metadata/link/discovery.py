@@ -166,7 +166,8 @@ class ControllerDiscovery:
                     request.result()
                 addresses = self._context.controllers.candidates(failed=self._errors)
                 self._errors = {address: error for address, error in self._errors.items() if address in addresses}
-                if replaced.due(all(self._errors.get(each) == _OTHER_CLUSTER for each in addresses), now_ms):
+                errors_of_voters = set(map(self._errors.get, self._context.controllers.voters().values()))
+                if replaced.due(errors_of_voters == {_OTHER_CLUSTER}, now_ms):
                     self._on_replaced()
                 asked_ms = dict(requests.values())
                 for address in addresses:
