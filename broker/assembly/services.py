@@ -32,12 +32,8 @@ class ServiceParts:
         certificate_expiries: Callable[[], list[CertificateExpiry]],
     ) -> None:
         config, clock = process.config, process.clock
-        replicas, link, peers, witnesses = (
-            replication.replicas,
-            replication.link,
-            replication.peers,
-            replication.witnesses,
-        )
+        replicas, link = replication.replicas, replication.link
+        peers, witnesses = replication.peers, replication.witnesses
         self._replication = replication
         coordinators = BrokerCoordinators(
             config=config,

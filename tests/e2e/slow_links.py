@@ -7,6 +7,8 @@ import threading
 from contextlib import suppress
 
 HOST = "127.0.0.1"
+#: A controller advertises the port of its listener, so its relay needs another address.
+RELAY_HOST = "::1"
 
 
 class SlowLinks(asyncio.DatagramProtocol):
@@ -36,7 +38,7 @@ class SlowLinks(asyncio.DatagramProtocol):
         self._loop.call_later(self.lookup_s, self._names.sendto, response, sender)
 
     def relay(self, target_port):
-        """Return a port that leads to `target_port`. The first bytes of each connection take `handshake_s`."""
+        """Relay from the same port of `RELAY_HOST`. The first bytes of each connection take `handshake_s`."""
 
         async def accept(reader, writer):
             self._tasks.add(asyncio.current_task())
@@ -49,7 +51,7 @@ class SlowLinks(asyncio.DatagramProtocol):
             writer.close()
             self._tasks.discard(asyncio.current_task())
 
-        return self._run(asyncio.start_server(accept, HOST, 0)).sockets[0].getsockname()[1]
+        self._run(asyncio.start_server(accept, RELAY_HOST, target_port))
 
 
 async def _carry(reader, writer, delay_s):

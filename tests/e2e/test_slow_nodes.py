@@ -25,7 +25,7 @@ from cluster.wire.messages.topics import CreatableTopic, CreateTopicsRequest
 from tests.e2e.harness import read_all, wait_for
 from tests.e2e.processes import roles
 from tests.e2e.raw import Raw, batch
-from tests.e2e.slow_links import HOST, SlowLinks
+from tests.e2e.slow_links import HOST, RELAY_HOST, SlowLinks
 from tests.e2e.test_voters import served_nodes
 from tests.unit.cluster.net.node_certificates import files_of, key_file, trust_file
 
@@ -45,14 +45,13 @@ class SlowCluster:
         self.nodes, self.links, self._numbers = nodes, SlowLinks(), itertools.count()
         if way == "lookups":
             self.links.serve_names()
-        ports = [port for n in IDS for port in self.ports(n)]
-        public = {port: self.links.relay(port) if way == "handshakes" else port for port in ports}
-        hosts = {n: f"node-{n}.test" if way == "lookups" else HOST for n in IDS}
+        for port in (port for n in IDS for port in self.ports(n) if way == "handshakes"):
+            self.links.relay(port)
+        hosts = {n: {"lookups": f"node-{n}.test", "handshakes": f"[{RELAY_HOST}]"}.get(way, HOST) for n in IDS}
+        voters = ",".join(f"{n}@{hosts[n]}:{self.ports(n)[1]}" for n in IDS)
         stores, protocol = files_of(nodes.directory / "keys", *IDS), "SSL" if tls else "PLAINTEXT"
         for n in IDS:
             (broker, controller), clients = self.ports(n), f"PLAINTEXT://{nodes.client_address(n)}"
-            # A node's own entry must have the port of its listener.
-            voters = ",".join(f"{m}@{hosts[m]}:{controller if m == n else public[self.ports(m)[1]]}" for m in IDS)
             certificates = (
                 f"ssl.keystore.location={key_file(stores[n])}",
                 f"ssl.truststore.location={trust_file(stores[n])}",
@@ -62,7 +61,7 @@ class SlowCluster:
                 n,
                 "broker,controller",
                 f"listeners={clients},NODES://{HOST}:{broker},CONTROLLER://{HOST}:{controller}",
-                f"advertised.listeners={clients},NODES://{hosts[n]}:{public[broker]}",
+                f"advertised.listeners={clients},NODES://{hosts[n]}:{broker},CONTROLLER://{hosts[n]}:{controller}",
                 f"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,NODES:{protocol},CONTROLLER:{protocol}",
                 "inter.broker.listener.name=NODES",
                 f"controller.quorum.voters={voters}",
