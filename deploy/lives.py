@@ -29,7 +29,7 @@ class Run:
         self._life, self._project, self._services = life, project, SHAPES[life.shape]
         self._brokers = [name for name, service in self._services.items() if service.is_broker]
         self._image = "blumfeld-released" if "upgrade" in life.steps else "blumfeld"
-        self._is_edited = self._is_upgrading = False
+        self._is_edited = self._is_upgrading = self._has_lost_majority = False
         #: The records that each partition of the old topic must still have.
         self._kept: list[str] = []
         #: The id that the old topic must still have, if any, and the one that it had at the last attempt.
@@ -51,6 +51,7 @@ class Run:
             self._kept.clear()
             if self._services[emptied].is_controller:
                 self._topic_id = ""
+        self._has_lost_majority = verb == "down" and len(self._life.volumes) == 1
         self._project.write({each: self._service(each) for each in self._services}, self._life.volumes)
         self._project.compose("up", "-d")
 
@@ -109,11 +110,28 @@ class Run:
                 else:
                     cure = f"recreate {name}"
                     self.take(cure)
+            elif self._has_lost_majority and "If most controllers lost their disks" in log:
+                cure = self._copy_metadata()
             else:
                 continue
             self.cures.append(cure)
             return True
         return False
+
+    def _copy_metadata(self) -> str:
+        """Give the metadata of the only node with a volume to the others."""
+        (source,) = self._life.volumes
+        self._project.compose("stop")
+        for name in self._services.keys() - {source}:
+            # The later of two mounts at one path counts.
+            mounts = [f"--volumes-from={self._project.container(each)}" for each in (source, name)]
+            paths = f"{self._services[source].volume}/data", "/var/lib/blumfeld"
+            node_id = self._services[name].variables["KAFKA_NODE_ID"]
+            docker(
+                "run", "--rm", "--network=none", *mounts, self._image, "salvage", "metadata", *paths, "--node", node_id
+            )
+        self._project.compose("start")
+        return "blumfeld salvage metadata"
 
     def _while_stopped(self, container: str, command: str) -> str:
         docker("stop", container)
