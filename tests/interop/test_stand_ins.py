@@ -60,10 +60,10 @@ def without_choices(result):
 
 
 def test_kafka_topics(both):
+    assert [code for code, _ in both("kafka-topics --create --topic NAME --topic NAME-2")] == [1, 1]
     for options in (
         "--list --topic NAME",
         "-list -topic NAME",
-        "--create --topic NAME --topic NAME-2",
         "--describe --topic NAME",
         "--delete --topic NAME --if-exists",
         "--create --topic NAME --replication-factor 3 --config cleanup.policy=compact",
