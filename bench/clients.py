@@ -3,269 +3,211 @@
     python bench/clients.py                                 start a node of this checkout, measure, stop it
     python bench/clients.py --bootstrap 127.0.0.1:9092      measure on a running cluster
 
-The clients run one after another, each in its own process. Records have no key and are spread round-robin over the
-partitions, with acks=all, idempotence, batches of 128 KiB and a linger of 5 ms. Consumers read records written by
-librdkafka from the beginning, without a group: many in each call (consume), or one (iterate). Connecting is included
-in their time, because some clients connect when they are created and others on the first read.
-Each figure is the median of the runs.
+The clients take turns, each in its own process. A record has a UUID as its key, two headers, and JSON as its value.
+Producers use acks=all, idempotence, one batch size and a linger of 5 ms. Consumers read the key, value and headers of
+records that librdkafka has written, without a group: many in each call (consume), or one (iterate).
+Each figure is the median of the runs, in records per second of the client's processor time, with all its threads.
 """
 
 import argparse
 import asyncio
+import json
 import subprocess
 import sys
 import time
 import uuid
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
-from functools import partial
-from itertools import chain, islice
+from dataclasses import dataclass
+from itertools import chain, cycle, islice
 from statistics import median
+from typing import Any
 
-import load
+import confluent_kafka
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 from local import local_cluster
 
 PORT = 22410
 PARTITIONS = 3
-BATCH_SIZE = 128 * 1024
 LINGER_MS = 5
+POLL_RECORDS = 500
+REFERENCE = "confluent-kafka"
 
 
-def produce_blumfeld(bootstrap: str, topic: str, count: int, size: int) -> float:
+@dataclass
+class Run:
+    bootstrap: str
+    topic: str
+    count: int
+    size: int
+    batch_size: int
+
+    def records(self) -> Iterator[tuple[bytes, bytes, Any]]:
+        """Return the key, the value and the headers of each record."""
+        keys = [str(uuid.uuid4()) for _ in range(10_000)]
+        samples = [
+            (
+                key.encode(),
+                json.dumps({"id": key, "note": "x" * (self.size - len(json.dumps({"id": key, "note": ""})))}).encode(),
+                [("content-type", b"application/json"), ("trace-id", uuid.uuid4().hex.encode())],
+            )
+            for key in keys
+        ]
+        return islice(cycle(samples), self.count)
+
+    def read(self, records: Iterable[Any]) -> None:
+        assert sum(1 for each in islice(records, self.count) if each.key and each.value and each.headers) == self.count
+
+
+@contextmanager
+def timed() -> Iterator[None]:
+    started_s = time.process_time()
+    yield
+    print(time.process_time() - started_s)
+
+
+async def produce_blumfeld(run: Run) -> None:
     from client import Producer
 
-    async def run() -> float:
-        settings = {"bootstrap.servers": bootstrap, "batch.size": BATCH_SIZE, "linger.ms": LINGER_MS}
-        async with Producer(settings) as producer:
-            value = bytes(size)
-            await producer.send_and_wait(topic, value, partition=0)
-            started = time.perf_counter()
-            for number in range(count):
-                await producer.send(topic, value, partition=number % PARTITIONS)
+    topic, records = run.topic, run.records()
+    async with Producer(bootstrap_servers=run.bootstrap, batch_size=run.batch_size, linger_ms=LINGER_MS) as producer:
+        await producer.partitions_for(topic)
+        with timed():
+            for key, value, headers in records:
+                await producer.send(topic, value, key=key, headers=headers)
             await producer.flush()
-            assert producer.counters.failed == 0, producer.counters
-            return time.perf_counter() - started
-
-    return asyncio.run(run())
+    assert producer.counters.acknowledged == run.count, producer.counters
 
 
-def produce_blocking(bootstrap: str, topic: str, count: int, size: int) -> float:
+def produce_blocking(run: Run) -> None:
     from client.sync import Producer
 
-    with Producer(bootstrap_servers=bootstrap, batch_size=BATCH_SIZE, linger_ms=LINGER_MS) as producer:
-        value = bytes(size)
-        producer.send_and_wait(topic, value, partition=0)
-        started = time.perf_counter()
-        for number in range(count):
-            producer.send(topic, value, partition=number % PARTITIONS)
+    with Producer(bootstrap_servers=run.bootstrap, batch_size=run.batch_size, linger_ms=LINGER_MS) as producer:
+        send_all(run, producer)
+    assert producer.counters.acknowledged == run.count, producer.counters
+
+
+def send_all(run: Run, producer: Any) -> None:
+    topic, records = run.topic, run.records()
+    producer.partitions_for(topic)
+    with timed():
+        for key, value, headers in records:
+            producer.send(topic, value, key=key, headers=headers)
         producer.flush()
-        assert producer.counters.acknowledged == count + 1, producer.counters
-        return time.perf_counter() - started
 
 
-def produce_confluent(bootstrap: str, topic: str, count: int, size: int) -> float:
-    import confluent_kafka
-
-    settings = {"enable.idempotence": True, "batch.size": BATCH_SIZE, "linger.ms": LINGER_MS}
+def produce_confluent(run: Run) -> None:
+    topic, records = run.topic, run.records()
+    settings = {"enable.idempotence": True, "batch.size": run.batch_size, "linger.ms": LINGER_MS}
     producer = confluent_kafka.Producer(
-        {"bootstrap.servers": bootstrap, "queue.buffering.max.messages": count, **settings}
+        {"bootstrap.servers": run.bootstrap, "queue.buffering.max.messages": run.count, **settings}
     )
-    value = bytes(size)
-    producer.produce(topic, value, partition=0)
-    producer.flush()
-    started = time.perf_counter()
-    for number in range(count):
-        producer.produce(topic, value, partition=number % PARTITIONS)
-    assert not producer.flush(60)
-    return time.perf_counter() - started
+    producer.list_topics(topic)
+    with timed():
+        for key, value, headers in records:
+            producer.produce(topic, value, key=key, headers=headers)
+        assert not producer.flush(60)
 
 
-def produce_aiokafka(bootstrap: str, topic: str, count: int, size: int) -> float:
+async def produce_aiokafka(run: Run) -> None:
     import aiokafka
 
-    async def run() -> float:
-        producer = aiokafka.AIOKafkaProducer(
-            bootstrap_servers=bootstrap,
-            acks="all",
-            enable_idempotence=True,
-            linger_ms=LINGER_MS,
-            max_batch_size=BATCH_SIZE,
-        )
-        async with producer:
-            value = bytes(size)
-            await producer.send_and_wait(topic, value, partition=0)
-            started = time.perf_counter()
-            for number in range(count):
-                await producer.send(topic, value, partition=number % PARTITIONS)
+    topic, records = run.topic, run.records()
+    async with aiokafka.AIOKafkaProducer(
+        bootstrap_servers=run.bootstrap, enable_idempotence=True, linger_ms=LINGER_MS, max_batch_size=run.batch_size
+    ) as producer:
+        await producer.partitions_for(topic)
+        with timed():
+            for key, value, headers in records:
+                await producer.send(topic, value, key=key, headers=headers)
             await producer.flush()
-            return time.perf_counter() - started
-
-    return asyncio.run(run())
 
 
-def produce_kafka_python(bootstrap: str, topic: str, count: int, size: int) -> float:
+def produce_kafka_python(run: Run) -> None:
     import kafka
 
     producer = kafka.KafkaProducer(
-        bootstrap_servers=bootstrap,
-        acks="all",
-        enable_idempotence=True,
-        linger_ms=LINGER_MS,
-        batch_size=BATCH_SIZE,
+        bootstrap_servers=run.bootstrap, enable_idempotence=True, linger_ms=LINGER_MS, batch_size=run.batch_size
     )
-    value = bytes(size)
-    producer.send(topic, value, partition=0).get(30)
-    started = time.perf_counter()
-    for number in range(count):
-        producer.send(topic, value, partition=number % PARTITIONS)
-    producer.flush()
-    seconds = time.perf_counter() - started
+    send_all(run, producer)
     producer.close()
-    return seconds
 
 
-def consume_blumfeld(bootstrap: str, topic: str, count: int, size: int) -> float:
+async def consume_blumfeld(run: Run, *, iterates: bool = False) -> None:
     from client import Consumer, TopicPartition
 
-    async def run() -> float:
-        settings = {"bootstrap.servers": bootstrap, "auto.offset.reset": "earliest", "max.poll.records": 5000}
-        started = time.perf_counter()
-        async with Consumer(settings) as consumer:
-            consumer.assign([TopicPartition(topic, number) for number in range(PARTITIONS)])
-            seen = size_bytes = 0
-            while seen < count:
-                for record in await consumer.poll(1000):
-                    seen += 1
-                    size_bytes += len(record.value or b"")
-            assert size_bytes >= count * size
-            return time.perf_counter() - started
-
-    return asyncio.run(run())
+    async with Consumer(bootstrap_servers=run.bootstrap, auto_offset_reset="earliest") as consumer:
+        consumer.assign([TopicPartition(run.topic, number) for number in range(PARTITIONS)])
+        await read_async(run, consumer, iterates)
 
 
-def consume_aiokafka(bootstrap: str, topic: str, count: int, size: int) -> float:
+async def consume_aiokafka(run: Run, *, iterates: bool = False) -> None:
     import aiokafka
 
-    async def run() -> float:
-        started = time.perf_counter()
-        consumer = aiokafka.AIOKafkaConsumer(
-            bootstrap_servers=bootstrap, auto_offset_reset="earliest", enable_auto_commit=False
-        )
-        async with consumer:
-            consumer.assign([aiokafka.TopicPartition(topic, number) for number in range(PARTITIONS)])
-            seen = size_bytes = 0
-            while seen < count:
-                found = await consumer.getmany(timeout_ms=1000, max_records=5000)
-                for records in found.values():
-                    for record in records:
-                        seen += 1
-                        size_bytes += len(record.value)
-            assert size_bytes >= count * size
-            return time.perf_counter() - started
-
-    return asyncio.run(run())
+    async with aiokafka.AIOKafkaConsumer(bootstrap_servers=run.bootstrap, auto_offset_reset="earliest") as consumer:
+        consumer.assign([aiokafka.TopicPartition(run.topic, number) for number in range(PARTITIONS)])
+        await read_async(run, consumer, iterates)
 
 
-def consume_kafka_python(bootstrap: str, topic: str, count: int, size: int, *, iterates: bool = False) -> float:
-    import kafka
-
-    started = time.perf_counter()
-    consumer = kafka.KafkaConsumer(bootstrap_servers=bootstrap, auto_offset_reset="earliest", enable_auto_commit=False)
-    consumer.assign([kafka.TopicPartition(topic, number) for number in range(PARTITIONS)])
-    polls = iter(lambda: consumer.poll(timeout_ms=1000, max_records=5000).values(), None)
-    records = consumer if iterates else chain.from_iterable(chain.from_iterable(polls))
-    assert sum(len(record.value) for record in islice(records, count)) >= count * size
-    seconds = time.perf_counter() - started
-    consumer.close()
-    return seconds
+async def read_async(run: Run, consumer: Any, iterates: bool) -> None:
+    left = run.count
+    with timed():
+        if iterates:
+            async for each in consumer:
+                if each.key and each.value and each.headers and not (left := left - 1):
+                    break
+        while left:
+            for records in (await consumer.getmany(timeout_ms=1000, max_records=POLL_RECORDS)).values():
+                left -= sum(1 for each in records if each.key and each.value and each.headers)
 
 
-def consume_blocking(bootstrap: str, topic: str, count: int, size: int, *, iterates: bool = False) -> float:
+def consume_blocking(run: Run, *, iterates: bool = False) -> None:
     from client import TopicPartition
     from client.sync import Consumer
 
-    started = time.perf_counter()
-    with Consumer(bootstrap_servers=bootstrap, auto_offset_reset="earliest", max_poll_records=5000) as consumer:
-        consumer.assign([TopicPartition(topic, number) for number in range(PARTITIONS)])
-        records = consumer if iterates else chain.from_iterable(iter(lambda: consumer.poll(1000), None))
-        assert sum(len(record.value or b"") for record in islice(records, count)) >= count * size
-        return time.perf_counter() - started
+    with Consumer(bootstrap_servers=run.bootstrap, auto_offset_reset="earliest") as consumer, timed():
+        consumer.assign([TopicPartition(run.topic, number) for number in range(PARTITIONS)])
+        run.read(consumer if iterates else chain.from_iterable(iter(lambda: consumer.poll(1000), None)))
 
 
-def consume_confluent(bootstrap: str, topic: str, count: int, size: int, *, iterates: bool = False) -> float:
-    import confluent_kafka
+def consume_kafka_python(run: Run, *, iterates: bool = False) -> None:
+    import kafka
 
-    started = time.perf_counter()
-    # Its default of a second would make it pause whenever its queue has been full.
-    settings = {"bootstrap.servers": bootstrap, "fetch.queue.backoff.ms": 10}
-    consumer = confluent_kafka.Consumer({**settings, "group.id": "unused", "enable.auto.commit": False})
-    consumer.assign([confluent_kafka.TopicPartition(topic, number, 0) for number in range(PARTITIONS)])
-    if iterates:
-        records = iter(consumer.poll, None)
-    else:
-        records = chain.from_iterable(consumer.consume(min(5000, count - at)) for at in range(0, count, 5000))
-    assert sum(len(record.value()) for record in islice(records, count)) >= count * size
-    seconds = time.perf_counter() - started
+    consumer = kafka.KafkaConsumer(bootstrap_servers=run.bootstrap, auto_offset_reset="earliest")
+    with timed():
+        consumer.assign([kafka.TopicPartition(run.topic, number) for number in range(PARTITIONS)])
+        polls = iter(lambda: consumer.poll(timeout_ms=1000, max_records=POLL_RECORDS).values(), None)
+        run.read(consumer if iterates else chain.from_iterable(chain.from_iterable(polls)))
     consumer.close()
-    return seconds
 
 
-def iterate_blumfeld(bootstrap: str, topic: str, count: int, size: int) -> float:
-    from client import Consumer, TopicPartition
-
-    async def run() -> float:
-        started = time.perf_counter()
-        async with Consumer(
-            bootstrap_servers=bootstrap, auto_offset_reset="earliest", max_poll_records=5000
-        ) as consumer:
-            consumer.assign([TopicPartition(topic, number) for number in range(PARTITIONS)])
-            size_bytes = 0
-            for _ in range(count):
-                size_bytes += len((await anext(consumer)).value or b"")
-            assert size_bytes >= count * size
-            return time.perf_counter() - started
-
-    return asyncio.run(run())
+def consume_confluent(run: Run, *, iterates: bool = False) -> None:
+    # Its default of a second would make it pause whenever its queue has been full.
+    settings = {"bootstrap.servers": run.bootstrap, "fetch.queue.backoff.ms": 10}
+    consumer = confluent_kafka.Consumer({**settings, "group.id": "unused", "enable.auto.commit": False})
+    with timed():
+        consumer.assign([confluent_kafka.TopicPartition(run.topic, number, 0) for number in range(PARTITIONS)])
+        polls = (consumer.consume(min(POLL_RECORDS, left)) for left in range(run.count, 0, -POLL_RECORDS))
+        records = islice(iter(consumer.poll, None) if iterates else chain.from_iterable(polls), run.count)
+        assert sum(1 for each in records if each.key() and each.value() and each.headers()) == run.count
+    consumer.close()
 
 
-def iterate_aiokafka(bootstrap: str, topic: str, count: int, size: int) -> float:
-    import aiokafka
-
-    async def run() -> float:
-        started = time.perf_counter()
-        consumer = aiokafka.AIOKafkaConsumer(
-            bootstrap_servers=bootstrap, auto_offset_reset="earliest", enable_auto_commit=False
-        )
-        async with consumer:
-            consumer.assign([aiokafka.TopicPartition(topic, number) for number in range(PARTITIONS)])
-            size_bytes = 0
-            for _ in range(count):
-                size_bytes += len((await anext(consumer)).value)
-            assert size_bytes >= count * size
-            return time.perf_counter() - started
-
-    return asyncio.run(run())
-
-
-WORK: dict[str, Callable[[str, str, int, int], float]] = {
-    "produce blumfeld": produce_blumfeld,
-    "produce blumfeld.sync": produce_blocking,
-    "produce confluent-kafka": produce_confluent,
-    "produce aiokafka": produce_aiokafka,
-    "produce kafka-python": produce_kafka_python,
-    "consume blumfeld": consume_blumfeld,
-    "consume blumfeld.sync": consume_blocking,
-    "consume confluent-kafka": consume_confluent,
-    "consume aiokafka": consume_aiokafka,
-    "consume kafka-python": consume_kafka_python,
-    "iterate blumfeld": iterate_blumfeld,
-    "iterate blumfeld.sync": partial(consume_blocking, iterates=True),
-    "iterate confluent-kafka": partial(consume_confluent, iterates=True),
-    "iterate aiokafka": iterate_aiokafka,
-    "iterate kafka-python": partial(consume_kafka_python, iterates=True),
+CLIENTS: dict[str, tuple[Callable[..., Any], Callable[..., Any]]] = {
+    "blumfeld": (produce_blumfeld, consume_blumfeld),
+    "blumfeld.sync": (produce_blocking, consume_blocking),
+    REFERENCE: (produce_confluent, consume_confluent),
+    "aiokafka": (produce_aiokafka, consume_aiokafka),
+    "kafka-python": (produce_kafka_python, consume_kafka_python),
 }
+ACTIONS = ("produce", "consume", "iterate")
+
+
+def work(action: str, client: str, run: Run) -> None:
+    produce, consume = CLIENTS[client]
+    if coroutine := produce(run) if action == "produce" else consume(run, iterates=action == "iterate"):
+        asyncio.run(coroutine)
 
 
 @contextmanager
@@ -279,49 +221,46 @@ def fresh_topic(bootstrap: str) -> Iterator[str]:
         admin.delete_topics([name])[name].result(20)
 
 
-def measure(bootstrap: str, work: str, topic: str, count: int, size: int) -> tuple[float, float]:
-    """Run a client in its own process. Return the elapsed seconds, and its CPU seconds including startup."""
-    command = [sys.executable, __file__, "--bootstrap", bootstrap, "--work", work, "--topic", topic]
-    done = subprocess.run(
-        [*command, "--count", str(count), "--size", str(size)], check=True, capture_output=True, text=True, timeout=600
-    )
-    seconds, cpu_s = map(float, done.stdout.split()[-2:])
-    return seconds, cpu_s
+def measure(bootstrap: str, topic: str, action: str, client: str) -> float:
+    """Run a client in its own process, and return its processor seconds."""
+    command = [sys.executable, *sys.argv, "--bootstrap", bootstrap, "--work", action, client, topic]
+    return float(subprocess.run(command, check=True, stdout=subprocess.PIPE, timeout=600).stdout)
 
 
-def compare(bootstrap: str, count: int, size: int, runs: int) -> None:
-    print(f"{count:,} records of {size} bytes, {PARTITIONS} partitions, medians of {runs}")
-    print(f"  {'':<28} {'records/s':>12} {'client us/record':>18}")
-    for action in ("produce", "consume", "iterate"):
-        taken: dict[str, list[tuple[float, float]]] = {work: [] for work in WORK if work.startswith(action)}
-        with fresh_topic(bootstrap) as name:
+def compare(bootstrap: str, given: argparse.Namespace) -> None:
+    print(f"{given.count:,} records of {given.size} bytes, batches of {given.batch_size}, medians of {given.runs}")
+    for action in given.actions:
+        seconds: dict[str, list[float]] = {client: [] for client in (*given.clients, REFERENCE)}
+        with fresh_topic(bootstrap) as topic:
             if action != "produce":
-                load.produce(bootstrap, name, PARTITIONS, load.Records(count, size), {"linger.ms": LINGER_MS})
-            for _ in range(runs):
-                for work, results in taken.items():
-                    results.append(measure(bootstrap, work, name, count, size))
-        for work, results in taken.items():
-            rate = count / median(seconds for seconds, _ in results)
-            cost_us = median(cpu_s for _, cpu_s in results) / count * 1e6
-            print(f"  {work:<28} {rate:>12,.0f} {cost_us:>18.1f}", flush=True)
+                measure(bootstrap, topic, "produce", REFERENCE)
+            for _ in range(given.runs):
+                for client, results in seconds.items():
+                    results.append(measure(bootstrap, topic, action, client))
+        for client, results in seconds.items():
+            ratio = median(seconds[REFERENCE]) / median(results)
+            print(f"  {action} {client:<16} {given.count / median(results):>12,.0f} {ratio:>6.2f}", flush=True)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--bootstrap")
-    parser.add_argument("--work", choices=sorted(WORK), help=argparse.SUPPRESS)
-    parser.add_argument("--topic", help=argparse.SUPPRESS)
-    parser.add_argument("--count", type=int, default=100_000)
-    parser.add_argument("--size", type=int, default=100)
+    parser.add_argument("--work", nargs=3, help=argparse.SUPPRESS)
+    parser.add_argument("--clients", nargs="+", choices=CLIENTS, default=CLIENTS)
+    parser.add_argument("--actions", nargs="+", choices=ACTIONS, default=ACTIONS)
+    parser.add_argument("--count", type=int, default=200_000)
+    parser.add_argument("--size", type=int, default=200)
+    parser.add_argument("--batch-size", type=int, default=128 * 1024)
     parser.add_argument("--runs", type=int, default=3)
     given = parser.parse_args()
     if given.work:
-        print(WORK[given.work](given.bootstrap, given.topic, given.count, given.size), time.process_time())
+        action, client, topic = given.work
+        work(action, client, Run(given.bootstrap, topic, given.count, given.size, given.batch_size))
     elif given.bootstrap:
-        compare(given.bootstrap, given.count, given.size, given.runs)
+        compare(given.bootstrap, given)
     else:
         with local_cluster(PORT, "-n", "1") as cluster:
-            compare(cluster.bootstrap, given.count, given.size, given.runs)
+            compare(cluster.bootstrap, given)
 
 
 if __name__ == "__main__":

@@ -7,7 +7,8 @@ read them. So they are only changed by single operations of a deque, and are ite
 from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from itertools import islice
+from itertools import groupby, islice
+from operator import itemgetter
 from typing import Any
 
 from client.consumer.decoder import DeserializationError, RecordDecoder
@@ -30,9 +31,9 @@ class ReadyRecords:
         records = self.records
         try:
             # In this order, an interrupt or another thread always finds the record in one of the two places.
-            self.in_hand = (records[0],)
-            record = records.popleft()
-            self.in_hand = (record,)
+            self.in_hand = hand = (records[0],)
+            if (record := records.popleft()) is not hand[0]:
+                self.in_hand = (record,)
         except IndexError:
             self.in_hand = ()
             return None
@@ -102,5 +103,7 @@ class ReadyRecords:
 
 
 def _first_offsets(records: Sequence[ConsumerRecord]) -> dict[TopicPartition, int]:
-    offsets = {record[:2]: record.offset for record in reversed(records)}
-    return {TopicPartition(*partition): offset for partition, offset in offsets.items()}
+    offsets: dict[TopicPartition, int] = {}
+    for partition, run in groupby(records, itemgetter(0, 1)):
+        offsets.setdefault(TopicPartition(*partition), next(run).offset)
+    return offsets

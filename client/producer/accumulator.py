@@ -261,7 +261,10 @@ class Accumulator:
         batch, settings, used_bytes = state.queue[-1], self._settings, self._used_bytes + size_bytes
         if batch.builder_size_bytes + size_bytes >= settings.batch_size or used_bytes > settings.buffer_memory:
             return None
-        batch.append(record, size_bytes)
+        # `Batch.append`, without the cost of a call.
+        batch.builder_size_bytes = batch._builder.append(record)
+        batch.size_bytes += size_bytes
+        batch.record_count += 1
         self._used_bytes = used_bytes
         return batch
 

@@ -33,7 +33,7 @@ from cluster.seams import Timer
 Partitioner = Callable[[str, bytes | None, Sequence[int], Sequence[int]], int | None]
 
 #: The chosen partition (None if there is none yet), the record's size, the record, its topic, the requested partition,
-#: the number of the transaction, and the callback. A class would double the cost of `prepare`.
+#: the number of the transaction or 0, and the callback. A class would double the cost of `prepare`.
 Send = tuple[TopicPartition | None, int, RecordFields, str, int | None, int, OnDelivery | None]
 
 
@@ -110,7 +110,9 @@ class Intake:
         if routes is None:
             check_name("topic", topic)
         elif size_bytes <= self._config.max_request_size:
-            if partition is None:
+            if partition is None and self._uses_murmur2 and (key := record[0]) is not None:
+                partition = hash_key(key) % len(routes.partitions)
+            elif partition is None:
                 partition = self._choose(routes, record[0], size_bytes)
             target = routes.partitions.get(partition)
         return target, size_bytes, record, topic, partition, transaction, on_delivery
@@ -123,8 +125,11 @@ class Intake:
         """
         if self.is_closed:
             raise closed_error("producer")
-        if send[0] is not None and not self._without_room and send[3] not in self._without_metadata:
-            delivery = self._append(send)
+        target, size_bytes, record, topic, _, transaction, on_delivery = send
+        if target is not None and not self._without_room and topic not in self._without_metadata:
+            if transaction:
+                self._join(target, transaction)
+            delivery = self._sender.append(target, record, size_bytes, on_delivery)
             if delivery is not None:
                 return delivery
         return self._enqueue(send)
@@ -155,17 +160,11 @@ class Intake:
         self.is_closed = True
         self.refuse_waiting(closed_error("producer"))
 
-    def _append(self, send: Send) -> Delivery | None:
-        """Return None if there is no room. Raises KafkaError if the transaction has failed or ended."""
-        target, size_bytes, record, _, _, transaction, on_delivery = send
-        assert target is not None
+    def _join(self, target: TopicPartition, transaction: int) -> None:
+        """Add a partition to the transaction, if there is one. Raises KafkaError if that has failed or ended."""
         if self._transactions is not None:
             check_still_open(self._transactions, transaction)
             self._sender.add_to_transaction(target)
-        delivery = self._sender.append(target, record, size_bytes)
-        if on_delivery is not None and delivery is not None:
-            delivery.add_done_callback(on_delivery)
-        return delivery
 
     # Waiting sends.
 
@@ -228,8 +227,11 @@ class Intake:
         queue = self._without_room
         while queue:
             if not queue[0].admission.done():
+                target, size_bytes, record, _, _, transaction, on_delivery = queue[0].send
+                assert target is not None
                 try:
-                    if (delivery := self._append(queue[0].send)) is None:
+                    self._join(target, transaction)
+                    if (delivery := self._sender.append(target, record, size_bytes, on_delivery)) is None:
                         break
                     queue[0].admission.set_result(delivery)
                 except KafkaError as error:
@@ -272,14 +274,14 @@ class Intake:
         return routes
 
     def _choose(self, routes: _Routes, key: bytes | None, size_bytes: int) -> int:
-        if self._uses_murmur2 and key is not None:
-            return hash_key(key) % len(routes.partitions)
         if self._partitioner is not None:
             chosen = self._partitioner(routes.metadata.name, key, list(routes.partitions), list(routes.with_leader))
             if chosen is not None:
                 return check_integer("the result of partitioner", chosen, -INT64_MAX)
-        if (chosen := partition_by_name(self._config.partitioner, key, len(routes.partitions))) is not None:
-            return chosen
+        if key is not None or not self._uses_murmur2:
+            chosen = partition_by_name(self._config.partitioner, key, len(routes.partitions))
+            if chosen is not None:
+                return chosen
         return routes.sticky.choose(routes.with_leader or list(routes.partitions), size_bytes)
 
 

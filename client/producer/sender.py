@@ -21,7 +21,7 @@ from client.network.connection import Connection
 from client.network.problem_log import log
 from client.network.retry import STALE_METADATA, TRANSIENT, backoff_ms
 from client.producer.accumulator import Accumulator, AccumulatorSettings, Batch, ProducerId
-from client.producer.delivery import NO_OFFSET, BatchAck, Counters, Delivery
+from client.producer.delivery import NO_OFFSET, BatchAck, Counters, Delivery, OnDelivery
 from client.producer.transaction_session import TransactionSession
 from client.producer.transactions import (
     CONCURRENT_TXN_BACKOFF_MS,
@@ -108,7 +108,9 @@ class Sender:
         """The latest error that is delaying pending records, or None if there is none."""
         return None if self._accumulator.is_empty else self._last_error
 
-    def append(self, partition: TopicPartition, record: RecordFields, size_bytes: int) -> Delivery | None:
+    def append(
+        self, partition: TopicPartition, record: RecordFields, size_bytes: int, on_delivery: OnDelivery | None
+    ) -> Delivery | None:
         """Queue a record, or return None if there is no room for it."""
         batch = self._accumulator.append_quietly(partition, record, size_bytes)
         if batch is None:
@@ -124,7 +126,10 @@ class Sender:
             self.needs_turn = is_full or self._batches_since_pass * _PARTITIONS_PER_NEW_BATCH >= pending
             self._wake.set()
         self.counters.pending += 1
-        return Delivery(self._outcomes[batch.number], partition, batch.record_count - 1, record[2])
+        delivery = Delivery(self._outcomes[batch.number], partition, batch.record_count - 1, record[2])
+        if on_delivery is not None:
+            delivery.add_done_callback(on_delivery)
+        return delivery
 
     def outcomes(self) -> "list[asyncio.Future[BatchAck]]":
         """Return a future for each batch that is neither acknowledged nor has failed."""

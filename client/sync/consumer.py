@@ -1,11 +1,10 @@
-"""The blocking consumer. The loop prepares a poll's worth of records, which the caller's thread takes one by one."""
+"""The blocking consumer. The loop prepares records, which the caller's thread takes one by one."""
 
-import os
 import threading
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from functools import partial
 from types import TracebackType
-from typing import Generic
+from typing import Final, Generic
 
 from client.arguments import check_partitions, check_timeout
 from client.config import Setting, merge_settings
@@ -25,6 +24,9 @@ from client.serializers import AnyDeserializer, KeyT, ValueT
 from client.sync.facade import Facade, blocking, on_loop
 from client.sync.loop_thread import in_calling_thread
 from cluster.ids import TopicPartition
+
+#: Iteration gets the records of several polls at once, because a round trip to the loop costs as much as a hundred.
+_POLLS_PER_ROUND_TRIP: Final = 3
 
 
 class _ListenerInCallingThread(RebalanceListener):
@@ -170,8 +172,7 @@ class Consumer(Facade[consumer.Consumer[KeyT, ValueT]], Generic[KeyT, ValueT]):
         return self
 
     def __next__(self) -> ConsumerRecord[KeyT, ValueT]:
-        # This runs for each record, and `_inner` costs two more calls.
-        inner = self._client if self._process_id == os.getpid() else self._inner
+        inner = self._client if self._fork_mark[0] else self._inner
         ready = inner._ready
         ready.in_hand = ()
         may_take = inner._clock.now_ms() < inner._poll_due_ms
@@ -184,7 +185,7 @@ class Consumer(Facade[consumer.Consumer[KeyT, ValueT]], Generic[KeyT, ValueT]):
                 ready.put_back()
                 raise
             try:
-                self._fill(inner, None, None)
+                self._fill(inner, None, inner._config.max_poll_records * _POLLS_PER_ROUND_TRIP)
             except ValueError:
                 if not inner._closed:
                     raise

@@ -13,16 +13,31 @@ from client.sync.log_relay import relay_calling_handlers
 from client.sync.loop_thread import LoopThread
 
 
+class _StateOnDemand:
+    """Stands in for an attribute of `Future` until it exists. `__getattr__` would slow down all other attributes."""
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+
+    def __get__(self, future: "DeliveryFuture | None", _owner: type) -> Any:
+        if future is None:
+            return self
+        future._create_state()
+        return vars(future)[self._name]
+
+
 class DeliveryFuture(Future[RecordMetadata]):
     """It cannot be cancelled, because a queued record cannot be recalled."""
 
-    #: None until the loop has passed the record to the producer, or has failed to.
-    _source: Delivery | Exception | None = None
-    #: Whether `_state` and the other attributes of a `Future` exist.
-    _is_used = False
+    __slots__ = ("_is_used", "_source", "_thread")
+    _completion: threading.Lock
 
     def __init__(self, thread: LoopThread) -> None:
         self._thread = thread
+        #: None until the loop has passed the record to the producer, or has failed to.
+        self._source: Delivery | Exception | None = None
+        #: Whether `_state` and the other attributes of a `Future` exist.
+        self._is_used = False
 
     def set_source(self, source: Delivery | Exception) -> None:
         """Called once, on the loop."""
@@ -30,17 +45,14 @@ class DeliveryFuture(Future[RecordMetadata]):
         if self._is_used:
             self._follow_source()
 
-    def __getattr__(self, name: str) -> Any:
-        """Create the attributes of a `Future`. Python calls this only for a missing attribute."""
-        if not self._is_used:
-            plain: Future[RecordMetadata] = Future()
-            plain.set_running_or_notify_cancel()
-            # If two threads get here, both end up with the same attributes.
-            for attribute, value in (vars(plain) | {"_completion": threading.Lock()}).items():
-                vars(self).setdefault(attribute, value)
-            self._is_used = True
-            self._follow_source()
-        return object.__getattribute__(self, name)
+    def _create_state(self) -> None:
+        plain: Future[RecordMetadata] = Future()
+        plain.set_running_or_notify_cancel()
+        # If two threads get here, both end up with the same attributes.
+        for attribute, value in (vars(plain) | {"_completion": threading.Lock()}).items():
+            vars(self).setdefault(attribute, value)
+        self._is_used = True
+        self._follow_source()
 
     def _follow_source(self) -> None:
         source = self._source
@@ -74,3 +86,7 @@ class DeliveryFuture(Future[RecordMetadata]):
         if timeout != 0 and not self.done():
             self._thread.check_may_block("the future of a send")
             relay_calling_handlers()
+
+
+for _name in vars(Future()):
+    setattr(DeliveryFuture, _name, _StateOnDemand(_name))

@@ -12,6 +12,7 @@ from types import TracebackType
 from typing import Any, Concatenate, Final, Generic, ParamSpec, Self, TypeVar
 
 from client.producer.sender import EXIT_FLUSH_MS
+from client.sync.fork_mark import fork_mark
 from client.sync.log_relay import relay
 from client.sync.loop_thread import LoopThread
 from cluster.host.steady_clock import steady_s
@@ -45,7 +46,12 @@ class Facade(Generic[Inner_co]):
         #: Why a forked child cannot continue with a new client, and what to do. Empty if it can.
         self._fork_obstacle = ""
         self._start()
+        self._claim()
+
+    def _claim(self) -> None:
         self._process_id = os.getpid()
+        #: While its first byte is set, code that runs for each record may use `_client` instead of `_inner`.
+        self._fork_mark = fork_mark(self._process_id)
 
     def _start(self) -> None:
         self._thread = LoopThread(self._name)
@@ -60,7 +66,7 @@ class Facade(Generic[Inner_co]):
 
     @property
     def _is_inherited(self) -> bool:
-        return self._process_id not in (os.getpid(), None)
+        return not self._fork_mark[0] and self._process_id not in (os.getpid(), None)
 
     @property
     def _inner(self) -> Inner_co:
@@ -71,7 +77,7 @@ class Facade(Generic[Inner_co]):
             with _restart_locks.setdefault(os.getpid(), threading.Lock()):
                 if self._is_inherited:
                     self._start()
-                    self._process_id = os.getpid()
+                    self._claim()
         return self._client
 
     def _close(self, close_client: Callable[[Inner_co], Coroutine[Any, Any, None]]) -> None:

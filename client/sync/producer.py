@@ -5,7 +5,6 @@ thread, and hands it over without waiting. Only a caller whose record may need m
 """
 
 import asyncio
-import os
 import threading
 from collections.abc import Iterator, Mapping
 from concurrent.futures import Future
@@ -154,8 +153,7 @@ class Producer(Facade[producer.Producer[SentKeyT, SentValueT]], Generic[SentKeyT
 
         Inside a callback it never waits, and the errors of waiting go to the future and to `on_delivery`.
         """
-        # This runs for each record, and `_inner` costs two more calls.
-        intake = (self._client if self._process_id == os.getpid() else self._inner)._intake
+        intake = (self._client if self._fork_mark[0] else self._inner)._intake
         sends, thread = self._sends, self._thread
         if thread.is_stopped:
             raise closed_error("producer")

@@ -20,7 +20,7 @@ static inline bool put(PyObject *tuple, Py_ssize_t index, PyObject *item)
 /* Spare the garbage collector a finished tuple of immutable values, which cannot be part of a cycle. */
 static inline PyObject *untracked(PyObject *tuple)
 {
-    if (tuple && PyTuple_Size(tuple))
+    if (tuple && Py_SIZE(tuple))
         PyObject_GC_UnTrack(tuple);
     return tuple;
 }
@@ -38,13 +38,13 @@ static PyObject *prepare_field(PyObject *given, Py_ssize_t *size)
         : PyUnicode_CheckExact(given)           ? PyUnicode_AsUTF8String(given)
                                                 : NULL;
     if (field)
-        *size += PyBytes_Size(field);
+        *size += Py_SIZE(field);
     return field;
 }
 
 static PyObject *prepare_header(PyObject *given, Py_ssize_t *size)
 {
-    if (!PyTuple_CheckExact(given) || PyTuple_Size(given) != 2)
+    if (!PyTuple_CheckExact(given) || Py_SIZE(given) != 2)
         return NULL;
     PyObject *name = PyTuple_GetItem(given, 0), *value = PyTuple_GetItem(given, 1), *field;
     Py_ssize_t name_size;
@@ -154,7 +154,7 @@ static inline bool write_field(Writer *writer, PyObject *field)
     if (field == Py_None)
         write_varint(writer, -1);
     else if (PyBytes_CheckExact(field))
-        write_data(writer, PyBytes_AsString(field), PyBytes_Size(field));
+        write_data(writer, writer->buffer ? PyBytes_AsString(field) : NULL, Py_SIZE(field));
     else
         return false;
     return true;
@@ -162,7 +162,7 @@ static inline bool write_field(Writer *writer, PyObject *field)
 
 static bool write_header(Writer *writer, PyObject *header)
 {
-    if (!PyTuple_CheckExact(header) || PyTuple_Size(header) != 2 || !PyUnicode_CheckExact(PyTuple_GetItem(header, 0)))
+    if (!PyTuple_CheckExact(header) || Py_SIZE(header) != 2 || !PyUnicode_CheckExact(PyTuple_GetItem(header, 0)))
         return false;
     Py_ssize_t size;
     const char *name = PyUnicode_AsUTF8AndSize(PyTuple_GetItem(header, 0), &size);
@@ -180,7 +180,7 @@ static bool write_body(Writer *writer, int64_t timestamp_delta, int64_t offset_d
     write_varint(writer, offset_delta);
     if (!write_field(writer, key) || !write_field(writer, value) || !PyTuple_CheckExact(headers))
         return false;
-    Py_ssize_t count = PyTuple_Size(headers);
+    Py_ssize_t count = Py_SIZE(headers);
     write_varint(writer, count);
     for (Py_ssize_t index = 0; index < count; index++)
         if (!write_header(writer, PyTuple_GetItem(headers, index)))
@@ -214,11 +214,21 @@ decline:
 
 /* Reading. A function that returns NULL without an exception has found malformed input. */
 
+/* The header at one index of the previous record, with its bytes. Most records repeat its name, and many its value. */
+typedef struct {
+    PyObject *header;
+    const uint8_t *start;
+    size_t name_size, size;
+} KnownHeader;
+
+enum { KNOWN_HEADERS_MAX = 8 };
+
 /* What the records of a batch share. `template` is a record whose other fields every result copies. */
 typedef struct {
     PyObject *template;
     int64_t base_offset, base_timestamp;
     int has_append_time;
+    KnownHeader known[KNOWN_HEADERS_MAX]; /* borrowed from the records read so far */
 } Batch;
 
 /* The fields of ConsumerRecord that differ between the records of a batch. */
@@ -251,21 +261,36 @@ static inline PyObject *read_delta(Reader *reader, int64_t base)
     return PyLong_FromLongLong(base + delta);
 }
 
-static PyObject *read_header(Reader *reader)
+static inline bool starts_with(const Reader *reader, const uint8_t *data, size_t size)
 {
-    const char *name;
-    int64_t size;
-    if (!read_span(reader, &name, &size) || size < 0)
-        return NULL;
-    PyObject *header = PyTuple_New(2);
-    if (header && put(header, 0, PyUnicode_DecodeUTF8(name, (Py_ssize_t)size, "replace"))
-        && put(header, 1, read_field(reader)))
-        return untracked(header);
-    Py_XDECREF(header);
-    return NULL;
+    return size && size <= (size_t)(reader->end - reader->at) && memcmp(reader->at, data, size) == 0;
 }
 
-static PyObject *read_headers(Reader *reader)
+static PyObject *read_header(Reader *reader, KnownHeader *known)
+{
+    if (starts_with(reader, known->start, known->size)) {
+        reader->at += known->size;
+        return Py_NewRef(known->header);
+    }
+    bool has_known_name = starts_with(reader, known->start, known->name_size);
+    const uint8_t *start = reader->at;
+    const char *text;
+    int64_t size;
+    if (!read_span(reader, &text, &size) || size < 0)
+        return NULL;
+    size_t name_size = (size_t)(reader->at - start);
+    PyObject *name = has_known_name ? Py_NewRef(PyTuple_GetItem(known->header, 0))
+                                    : PyUnicode_DecodeUTF8(text, (Py_ssize_t)size, "replace");
+    PyObject *value = name ? read_field(reader) : NULL;
+    PyObject *header = value ? untracked(PyTuple_Pack(2, name, value)) : NULL;
+    Py_XDECREF(name);
+    Py_XDECREF(value);
+    if (header)
+        *known = (KnownHeader){header, start, name_size, (size_t)(reader->at - start)};
+    return header;
+}
+
+static PyObject *read_headers(Reader *reader, KnownHeader *known)
 {
     int64_t count;
     /* A header takes at least two bytes. */
@@ -273,17 +298,17 @@ static PyObject *read_headers(Reader *reader)
         return NULL;
     PyObject *headers = PyTuple_New((Py_ssize_t)count);
     for (Py_ssize_t index = 0; headers && index < count; index++)
-        if (!put(headers, index, read_header(reader)))
+        if (!put(headers, index, read_header(reader, index < KNOWN_HEADERS_MAX ? &known[index] : &(KnownHeader){0})))
             Py_CLEAR(headers);
     return untracked(headers);
 }
 
-static bool read_fields(Reader record, const Batch *batch, PyObject *fields)
+static bool read_fields(Reader record, Batch *batch, PyObject *fields)
 {
     record.at++; /* attributes */
     if (!put(fields, TIMESTAMP, read_delta(&record, batch->base_timestamp))
         || !put(fields, OFFSET, read_delta(&record, batch->base_offset)) || !put(fields, KEY, read_field(&record))
-        || !put(fields, VALUE, read_field(&record)) || !put(fields, HEADERS, read_headers(&record)))
+        || !put(fields, VALUE, read_field(&record)) || !put(fields, HEADERS, read_headers(&record, batch->known)))
         return false;
     if (batch->has_append_time && !put(fields, TIMESTAMP, Py_NewRef(PyTuple_GetItem(batch->template, TIMESTAMP))))
         return false;
@@ -291,7 +316,7 @@ static bool read_fields(Reader record, const Batch *batch, PyObject *fields)
 }
 
 /* Fill `records`. One tuple of fields serves them all, as the constructor of tuples copies it for a subclass. */
-static bool read_all(Reader payload, const Batch *batch, PyObject *records)
+static bool read_all(Reader payload, Batch *batch, PyObject *records)
 {
     newfunc new_tuple = (newfunc)PyType_GetSlot(&PyTuple_Type, Py_tp_new);
     PyObject *arguments = PyTuple_New(1), *fields = PyTuple_New(FIELD_COUNT);
@@ -318,7 +343,7 @@ static PyObject *read_payload(PyObject *module, PyObject *arguments)
     PyObject *source;
     Py_ssize_t count;
     long long base_offset, base_timestamp;
-    Batch batch;
+    Batch batch = {0};
     if (!PyArg_ParseTuple(arguments, "OnO!LLp", &source, &count, &PyTuple_Type, &batch.template, &base_offset,
                           &base_timestamp, &batch.has_append_time))
         return NULL;

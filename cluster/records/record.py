@@ -275,7 +275,8 @@ class BatchBuilder:
     def build(self, base_offset: int = 0, leader_epoch: int = batch.NO_LEADER_EPOCH) -> bytearray:
         """Return the finished batch with its checksum. At least one record must have been appended."""
         assert self.record_count > 0, "a batch has at least one record"
-        payload, count = compress(self._compression, self._payload), self.record_count
+        payload = compress(self._compression, self._payload) if self._compression else self._payload
+        count = self.record_count
         header = batch.HEADER.pack(
             base_offset, batch.BATCH_LENGTH_MIN + len(payload), leader_epoch, batch.MAGIC, _NO_CRC, self._attributes,
             count - 1, self._base_timestamp, self._max_timestamp, *self._producer, count,

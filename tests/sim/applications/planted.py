@@ -100,7 +100,14 @@ THREAD_FAULTS = {
     "callbacks": [
         Fault("records linger in a flush", Producer._wait_for, "with self._sender.without_linger()", "if True")
     ],
-    "interrupted_reader": [Fault("a record is in neither place", ReadyRecords.take_one, "(records[0],)", "()")],
+    "interrupted_reader": [
+        Fault(
+            "a record is in neither place",
+            ReadyRecords.take_one,
+            "self.in_hand = hand = (records[0],)",
+            "hand = [None]",
+        )
+    ],
     "steered_reader": [
         Fault(
             "ready records are copied",
