@@ -124,6 +124,7 @@ class Consumer(Generic[KeyT, ValueT]):
         self._callback_lock = asyncio.Lock()
         self._commit_jobs: deque[Job] = deque()
         self._auto_commit: Job | None = None
+        self._worker_tasks: set[asyncio.Task[Any]] = set()
         #: The loop of the last poll.
         self._loop: asyncio.AbstractEventLoop | None = None
         self._next_auto_commit_ms = 0
@@ -165,6 +166,8 @@ class Consumer(Generic[KeyT, ValueT]):
         deadline = self._cluster.deadline(timeout_ms)
         self._closed = self._is_stopped = True
         self._progress.on_end(closer)
+        while self._worker_tasks:
+            self._worker_tasks.pop().remove_done_callback(self._on_worker_ended)
         self._poll_wakeup.set()
         self._missing_topics.watch(())
         try:
@@ -362,11 +365,20 @@ class Consumer(Generic[KeyT, ValueT]):
         self._check_open()
         self._check_not_in_listener("poll")
         self._loop = asyncio.get_running_loop()
+        if worker.task is not None and worker.task not in self._worker_tasks:
+            self._worker_tasks.add(worker.task)
+            worker.task.add_done_callback(self._on_worker_ended)
         self._progress.on_request(worker, self._clock.now_ms())
         await self._cluster.background.let_run()
         records_max = await self._fill(timeout_ms, max_records)
         self._progress.on_request(worker, self._clock.now_ms())
         return records_max
+
+    def _on_worker_ended(self, task: "asyncio.Task[Any]") -> None:
+        """Another worker may be waiting, and gets the records that this one has left."""
+        self._worker_tasks.discard(task)
+        self._progress.on_task_ended(self._clock.now_ms())
+        self._on_positions_changed()
 
     async def _fill(self, timeout_ms: int | None, max_records: int | None) -> int:
         """Do all that `poll` does, but leave the records in `_ready`. Return how many of them may be taken."""

@@ -6,7 +6,7 @@ If the work may have been cut short, the partition goes back to the worker's fir
 
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from client.consumer.fetcher import Fetcher
 from client.consumer.pending_commits import PendingCommit, PendingCommits
@@ -16,6 +16,8 @@ from client.network.metadata import TopicMetadata
 from client.offsets import OffsetAndMetadata, check_offsets
 from cluster.errors import KafkaError
 from cluster.ids import ZERO_UUID, TopicPartition, Uuid
+
+_NOBODY: Final = Worker(Caller(None, id(None)))
 
 
 class _Work(NamedTuple):
@@ -35,7 +37,7 @@ class Progress:
         self._work_ms_max = work_ms_max
         self._commits = PendingCommits()
         #: The worker of `ready.in_hand`.
-        self.worker = Worker(Caller(None, id(None)))
+        self.worker = _NOBODY
         self._others: dict[Worker, _Work] = {}
         #: The topic of the last records that the program got, in which it means the offsets that it names.
         self.read_topic_ids: dict[TopicPartition, Uuid] = {}
@@ -68,6 +70,12 @@ class Progress:
             )
         )
         self._finish(lambda _: True)
+        self.worker = _NOBODY
+
+    def on_task_ended(self, now_ms: int) -> None:
+        self.review(now_ms)
+        if self.worker.task is not None and not self.worker.is_running():
+            self.worker = _NOBODY
 
     def on_failure(self) -> None:
         """No record in hand is known to be handled."""

@@ -5,12 +5,11 @@ import inspect
 import sys
 import threading
 import traceback
+import weakref
 from collections.abc import Callable
 from contextvars import ContextVar
 from functools import wraps
 from typing import Any, Final, NamedTuple, TypeVar, cast
-
-from client.network.problem_log import log
 
 MethodT = TypeVar("MethodT", bound=Callable[..., Any])
 
@@ -22,7 +21,8 @@ class Caller(NamedTuple):
     exception_id: int
 
 
-_caller: Final[ContextVar[Caller]] = ContextVar("caller")
+#: The reference is weak, because asyncio logs the exception of a task that nobody awaits only when it is dropped.
+_caller: Final[ContextVar[tuple["weakref.ref[asyncio.Task[Any]] | None", int]]] = ContextVar("caller")
 
 
 def notes_caller(method: MethodT) -> MethodT:
@@ -34,20 +34,21 @@ def notes_caller(method: MethodT) -> MethodT:
             task = asyncio.current_task()
         except RuntimeError:
             task = None
-        _caller.set(Caller(task, id(sys.exception())))
+        _caller.set((None if task is None else weakref.ref(task), id(sys.exception())))
         return method(*args, **kwargs)
 
     # Mocks and frameworks must still take it for an async method.
     if sys.version_info >= (3, 12):
         inspect.markcoroutinefunction(call)
     else:
-        vars(call)["_is_coroutine"] = vars(asyncio.coroutines)["_is_coroutine"]
+        call.__code__ = call.__code__.replace(co_flags=call.__code__.co_flags | inspect.CO_COROUTINE)
     return cast("MethodT", call)
 
 
 def caller() -> Caller:
     """Return the caller of the running method, which has `notes_caller`."""
-    return _caller.get(None) or Caller(None, id(None))
+    task, exception_id = _caller.get((None, id(None)))
+    return Caller(None if task is None else task(), exception_id)
 
 
 def calling_thread() -> Caller:
@@ -90,13 +91,12 @@ class TaskWorker(Worker):
     def is_interrupted(self) -> bool:
         """Return whether the task has raised, or was cancelled, even if it has caught that."""
         task = self.task
-        if task.cancelled() or task.cancelling() > self._cancellations:
-            return True
-        if task.done() and (error := task.exception()) is not None:
-            # asyncio does not log an exception that somebody has looked at.
-            log.warning("%s has failed, so its last records will be read again", task.get_name(), exc_info=error)
-            return True
-        return False
+        # Only a failed task keeps a stack. `exception` would keep asyncio from logging the failure.
+        return (
+            task.cancelled()
+            or task.cancelling() > self._cancellations
+            or (task.done() and bool(task.get_stack(limit=1)))
+        )
 
 
 class ThreadWorker(Worker):

@@ -9,6 +9,7 @@ Source: KIP-480 and KIP-794 (records without a key).
 import asyncio
 from collections import deque
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
@@ -47,7 +48,7 @@ class _Routes:
     sticky: StickyPartition
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, eq=False)
 class _Waiting:
     send: Send
     deadline: Deadline
@@ -253,6 +254,12 @@ class Intake:
     def _on_wait_ended(self, waiting: _Waiting, _admission: object) -> None:
         if waiting.timer is not None:
             waiting.timer.cancel()
+        if waiting.admission.cancelled():
+            # A program that gives up each send during an outage must not fill the memory.
+            with suppress(ValueError):
+                (self._without_room if waiting.timer else self._without_metadata.get(waiting.send[3], [])).remove(
+                    waiting
+                )
         self._append_waiting()
 
     # Partitions.

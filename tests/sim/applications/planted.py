@@ -35,7 +35,8 @@ class Fault(NamedTuple):
     def planted(self):
         source, original, compiled = inspect.getsource(self.function), self.function.__code__, {}
         assert self.right in source, f"{self.function.__qualname__} has changed"
-        exec(textwrap.dedent(source.replace(self.right, self.wrong)), self.function.__globals__, compiled)
+        code = compile(textwrap.dedent(source.replace(self.right, self.wrong)), original.co_filename, "exec")
+        exec(code, self.function.__globals__, compiled)
         (changed,) = compiled.values()
         self.function.__code__ = getattr(changed, "fget", changed).__code__
         try:
@@ -51,12 +52,12 @@ FAULTS = {
         Fault("a flush leaves out waiting sends", Producer._flush, "self._intake.admissions()", "[]"),
         Fault("a commit leaves out waiting sends", Producer.commit, "self._intake.admissions()", "[]"),
         Fault("measuring a batch closes it", Accumulator.drain, "batch.builder_size_bytes", "len(batch.encoded)"),
-        Fault("sequence numbers are reused", Accumulator.drop_all, "return", "self._partitions.clear(); return"),
+        Fault("sequence numbers are reused", Sender._run, "raise", "self._accumulator._partitions.clear(); raise"),
         Fault("an aborted block ends normally", Producer._end_transaction, "close = True", "close = False"),
         Fault("a cancelled job stays dead", Job.start, " and not self._task.done()", ""),
     ],
     "readers": [
-        Fault("a cancelled worker is done", TaskWorker.is_interrupted, "return True", "return False"),
+        Fault("a cancelled worker is done", TaskWorker.is_interrupted, "return ", "return False and "),
         Fault("close overlooks an exception", Progress.on_end, "worker.has_new_exception(closer)", "False"),
         Fault("one worker speaks for all", Progress.on_request, "other.task is worker.task", "True"),
         Fault(

@@ -19,7 +19,7 @@ class Member(RebalanceListener):
         self.group, self.site, self.rng = group, group.site, group.site.rng
         self.consumer = self.site.client(Consumer, **self.site.draw(READING) | group.settings)
         self.consumer.subscribe("in", self)
-        self.prepared = set()
+        self.prepared, self.work_s = set(), self.rng.choice((0.03, 0.1))
         self.iterates = self.rng.random() < 0.5
 
     async def on_partitions_assigned(self, partitions):
@@ -60,7 +60,7 @@ class Member(RebalanceListener):
                 consumer.pause(self.rng.choice(sorted(consumer.assignment)))
             for record in records:
                 if site.chance(0.5):
-                    await asyncio.sleep(2 if is_alone and site.chance(0.01) else 0.03)
+                    await asyncio.sleep(2 if is_alone and site.chance(0.01) else self.work_s)
                 if site.chance(0.02):
                     raise WorkFailed
                 self.group.handled.add(record.value)

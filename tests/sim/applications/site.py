@@ -25,7 +25,7 @@ CALL_S_MAX = 50
 NETWORK = {"request_timeout_ms": (700, 3000), "metadata_max_age_ms": (700, 9000), "retry_backoff_ms": (30, 100)}
 WRITING = NETWORK | {
     "batch_size": (0, 200, 1000, 16384),
-    "max_request_size": (400, 1500, 2**20),
+    "max_request_size": (400, 400, 1500, 2**20),
     "buffer_memory": (600, 5000, 2**25),
     "linger_ms": (0, 5, 100),
     "delivery_timeout_ms": (3200, 120_000),

@@ -48,13 +48,14 @@ class Writer:
             sent.has_raised = True
 
     async def send_some(self, producer, group):
-        in_tasks = self.site.chance(0.4)
+        in_tasks, pause_s = self.site.chance(0.4), self.rng.choice((0, 0.0004))
         for _ in range(self.rng.choice((1, 4, 25))):
             if in_tasks:
                 self.site.start(self.send(producer, group))
                 await self.rng.choice((self.site.next_step, lambda: asyncio.sleep(0.0005)))()
             else:
                 await self.send(producer, group)
+                await asyncio.sleep(pause_s)
 
     async def write(self, producer):
         await self.send_some(producer, group := [])
@@ -116,6 +117,7 @@ class Writer:
             assert not (await asyncio.wait(tasks, timeout=100))[1], "the producer never writes again"
             await site.call(producer.close(), 0)
             assert not producer.counters.pending, "records are pending after close"
+            assert "task failed" not in str(producer.counters.first_error), producer.counters.first_error
 
     def check(self, records):
         stored, last = {each.value: each for each in records}, {}
@@ -139,7 +141,10 @@ class Writer:
 async def writer(site):
     site.start_cluster()
     configs = site.draw({"max.message.bytes": ("330", "99999")})
-    partitions = [*await site.create("wide", 5, configs=configs), *await site.create("narrow", 1) * 3]
+    partitions = [
+        *await site.create("wide", 5, configs=configs),
+        *await site.create("narrow", 1) * site.rng.choice((1, 4)),
+    ]
     program = Writer(
         site, partitions, site.draw(WRITING | {"transactional_id": ("", "job"), "transaction_timeout_ms": (20_000,)})
     )

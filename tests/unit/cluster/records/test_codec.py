@@ -7,6 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from client.consumer.record_reader import read_in_c, read_in_python
+from client.producer import encoder, partitioner
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from cluster.records import batch, record
@@ -17,8 +18,30 @@ pytestmark = pytest.mark.skipif(not record.HAS_C_CODEC, reason="the C module is 
 PARTITION = TopicPartition("orders", 3)
 int64 = st.integers(-100, 100) | st.integers(-(2**63), 2**63 - 1) | st.sampled_from([-(2**63), 2**63 - 1])
 data = st.none() | st.binary(max_size=5) | st.sampled_from([b"x" * 63, b"x" * 64, b"x" * 9000])
-headers = st.lists(st.tuples(st.text(max_size=3), data), max_size=3).map(tuple)
+field = data | st.text(max_size=5)
+headers = st.lists(st.tuples(st.sampled_from("ab") | st.text(max_size=3), data), max_size=10).map(tuple)
 records = st.lists(st.builds(NewRecord, data, data, st.integers(-1, 2**41), headers), min_size=1, max_size=6)
+
+
+@given(st.binary(max_size=40))
+def test_both_hash_a_key_alike(key):
+    assert partitioner.hash_key(key) == partitioner.hash_key_in_python(key)
+
+
+@given(field, field, st.lists(st.tuples(st.text(max_size=3), field), max_size=3), st.sampled_from([list, tuple, dict]))
+def test_both_prepare_the_same_record_and_size(key, value, pairs, kind):
+    assert encoder.prepare_in_c(key, value, 7, kind(pairs)) == encoder.prepare_in_python(key, value, 7, kind(pairs))
+
+
+@pytest.mark.parametrize("unusual", [1, "\udc80", bytearray(1), [["a", b""]], [("a",)], [(b"a", b"")], {"a": 1}])
+def test_c_prepares_no_unusual_field_and_keeps_no_reference(unusual):
+    usual = bytes(10)
+    references = sys.getrefcount(usual)
+    assert encoder.prepare_in_c(usual, usual, 0, {"a": usual})
+    assert encoder.prepare_in_c(usual, unusual, 0, ()) is None
+    assert encoder.prepare_in_c(usual, usual, 0, unusual) is None
+    assert encoder.prepare_in_c(usual, usual, 0, [("a", usual), ("b", unusual)]) is None
+    assert sys.getrefcount(usual) == references
 
 
 @given(int64, int64, data, data, headers)
