@@ -28,7 +28,6 @@ _caller: Final[ContextVar[tuple["weakref.ref[asyncio.Task[Any]] | None", int]]] 
 def notes_caller(method: MethodT) -> MethodT:
     """Let an async method learn its `caller`, also if `wait_for` or `gather` runs it in a new task."""
 
-    @wraps(method)
     def call(*args: Any, **kwargs: Any) -> Any:
         try:
             task = asyncio.current_task()
@@ -42,7 +41,7 @@ def notes_caller(method: MethodT) -> MethodT:
         inspect.markcoroutinefunction(call)
     else:
         call.__code__ = call.__code__.replace(co_flags=call.__code__.co_flags | inspect.CO_COROUTINE)
-    return cast("MethodT", call)
+    return cast("MethodT", wraps(method)(call))
 
 
 def caller() -> Caller:

@@ -17,6 +17,7 @@ from urllib.parse import urlsplit
 import httpx
 import pytest
 
+from blumfeld import NewTopic
 from blumfeld.sync import Admin, Producer
 from testkit.local.certificate_authority import make_certificates
 from testkit.local.free_ports import free_ports
@@ -242,3 +243,20 @@ def test_the_worker_of_the_manual_misses_no_record(cluster, proxies):
         with suppress(AssertionError):
             wait_for(lambda: written <= handled or None, "all records", 90)
     assert sorted(written - handled) == []
+
+
+@pytest.mark.parametrize("names_offsets", [False, True])
+def test_a_commit_for_a_deleted_topic_skips_nothing_in_the_new_one(cluster, proxies, names_offsets):
+    proxy, topic = proxies["http"].api, proxies["http"].api.topic()
+    proxy.write(topic, ["old"])
+    uri = proxy.instance(topic, topic, **MANUAL)
+    read_until(proxy, [uri], "old")
+    with Admin(bootstrap_servers=cluster.bootstrap) as admin, Producer(bootstrap_servers=cluster.bootstrap) as producer:
+        admin.delete_topics([topic])
+        admin.create_topic(NewTopic(name=topic, partitions=2))
+        for value in "12":
+            producer.send_and_wait(topic, value, partition=0)
+        offsets = {"offsets": [{"topic": topic, "partition": 0, "offset": 0}]}
+        proxy.call("POST", f"{uri}/offsets", offsets if names_offsets else None)
+        assert not any(each.offset for each in admin.list_group_offsets(topic).values())
+    assert read_until(proxy, [uri], 2) == [1, 2]

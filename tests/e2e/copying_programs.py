@@ -1,0 +1,58 @@
+"""Two programs that copy a topic as docs/client.md advises: copying_programs.py service|script BOOTSTRAP FROM TO."""
+
+import asyncio
+import signal
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import asynccontextmanager
+
+from blumfeld import Consumer, Producer, sync
+
+
+def service(settings, reading, topic, output):
+    import uvicorn
+    from fastapi import FastAPI
+
+    async def copy(consumer, producer):
+        while True:
+            for record in await consumer.poll(1000):
+                await asyncio.sleep(0.01)
+                await producer.send(output, record.value)
+                print(record.offset, flush=True)
+
+    @asynccontextmanager
+    async def lifespan(_app):
+        async with Consumer(reading) as consumer, Producer(settings, linger_ms=60_000) as producer:
+            consumer.subscribe(topic)
+            worker = asyncio.create_task(copy(consumer, producer))
+            yield
+            worker.cancel()
+
+    uvicorn.run(FastAPI(lifespan=lifespan), host="127.0.0.1", port=0, log_level="warning")
+
+
+def script(settings, reading, topic, output):
+    def copy():
+        for record in consumer:
+            time.sleep(0.01)
+            producer.send(output, record.value)
+            print(record.offset, flush=True)
+
+    with (
+        ThreadPoolExecutor() as pool,
+        sync.Consumer(reading) as consumer,
+        sync.Producer(settings, linger_ms=60_000) as producer,
+    ):
+        signal.signal(signal.SIGTERM, lambda *_: consumer.stop())
+        consumer.subscribe(topic)
+        pool.submit(copy).result()
+
+
+if __name__ == "__main__":
+    # A shell's background job inherits an ignored SIGINT.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    name, bootstrap, topic, output = sys.argv[1:]
+    settings = {"bootstrap.servers": bootstrap}
+    reading = settings | {"group.id": topic, "auto.offset.reset": "earliest", "max.poll.records": 30}
+    {"service": service, "script": script}[name](settings, reading, topic, output)

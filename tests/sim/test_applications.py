@@ -1,0 +1,35 @@
+"""The client keeps the models of generated applications, and those catch the faults that it once had."""
+
+import os
+
+import pytest
+
+from tests.levels import ALL, LEVEL_VARIABLE
+from tests.sim.applications.__main__ import failures
+from tests.sim.applications.planted import FAULTS, THREAD_FAULTS
+from tests.sim.applications.seeds import name_of, run_seed
+
+IS_ALL = os.environ.get(LEVEL_VARIABLE) == ALL
+
+
+def each_of(faults):
+    return [pytest.param(name, fault, id=fault.name) for name in faults for fault in faults[name]]
+
+
+@pytest.mark.parametrize("seed", range(400 if IS_ALL else 40), ids=lambda seed: f"{name_of(seed)}-{seed}")
+def test_an_application_keeps_its_model(seed):
+    run_seed(seed)
+
+
+@pytest.mark.parametrize(("application", "fault"), each_of(FAULTS | THREAD_FAULTS))
+def test_a_fault_can_be_planted(application, fault):
+    with fault.planted():
+        planted = fault.function.__code__
+    assert planted is not fault.function.__code__
+
+
+@pytest.mark.skipif(not IS_ALL, reason="the search takes a minute")
+@pytest.mark.parametrize(("application", "fault"), each_of(FAULTS))
+def test_a_planted_fault_is_caught(application, fault):
+    with fault.planted():
+        assert any(failures(run_seed, (seed for seed in range(1000) if name_of(seed) == application)))
