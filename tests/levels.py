@@ -21,7 +21,7 @@ class Piece:
     name: str
     level: str
     command: str = "{pytest}"
-    #: Directories, files and test functions.
+    #: Directories, files, test functions and single cases.
     tests: tuple[str, ...] = ()
     #: If given, only the tests with this mark.
     mark: str = ""
@@ -67,9 +67,10 @@ _SLOW_E2E = _in(
 _EACH_CLIENT = _in(
     "interop",
     """test_streams_restore.py test_same_responses.py test_matrix.py test_librdkafka_faults.py test_share_groups.py
+    test_same_configs.py test_retries.py
     test_groups.py::test_a_group_resumes_at_its_committed_offsets
     test_consumer_protocol.py::test_nothing_is_lost_when_the_coordinator_is_killed
-    test_exactly_once.py::test_each_record_is_copied_once_when_brokers_and_copiers_are_killed test_retries.py""",
+    test_exactly_once.py::test_each_record_is_copied_once_when_brokers_and_copiers_are_killed[java]""",
 )
 _OTHER_BUILDS = tuple(
     f"tests/package/test_installed.py::{name}"

@@ -23,7 +23,7 @@ def test_every_file_has_a_piece_for_its_unmarked_tests():
 def test_the_pieces_name_tests_that_exist():
     for path, _, function in (each.partition("::") for piece in PIECES for each in piece.tests):
         assert (ROOT / path).exists()
-        assert not function or f"def {function}(" in FILES[path].read_text()
+        assert not function or f"def {function.partition('[')[0]}(" in FILES[path].read_text()
 
 
 def test_the_gate_has_every_test_that_the_guarantees_cite():
