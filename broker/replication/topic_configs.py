@@ -17,7 +17,7 @@ from cluster.metadata.mirroring import is_read_only, switch_of
 from cluster.metadata.records import ResourceType
 from cluster.metadata.releases import V0_3
 from cluster.metadata.remote_log import COPY_DISABLE, ENABLE, SAME_AS_TOTAL
-from cluster.metadata.topic_names import INTERNAL_TOPICS
+from cluster.metadata.topic_names import INTERNAL_TOPICS, MIRROR_LEDGER
 from cluster.records.batch import TimestampType
 from cluster.records.compression import CompressionType
 
@@ -43,6 +43,8 @@ BATCH_BYTES_MAX = 100 * 2**20
 LEGACY_BATCH_BYTES_MAX = 32 * 2**20
 #: The number of distinct configs that are cached.
 CACHE_SIZE_MAX = 1000
+#: These describe the records of other topics, and must be as durable as those.
+STATE_TOPICS = INTERNAL_TOPICS | {MIRROR_LEDGER}
 _FLUSH_MESSAGES = "flush.messages"
 
 
@@ -77,10 +79,10 @@ class TopicConfigs:
     def overrides(self, image: MetadataImage, topic: str) -> Mapping[str, str]:
         """Return the values that take precedence over the broker's defaults."""
         own = image.topic_config(topic)
-        return {**self.internal_defaults(image), **own} if topic in INTERNAL_TOPICS else own
+        return {**self.internal_defaults(image), **own} if topic in STATE_TOPICS else own
 
     def internal_defaults(self, image: MetadataImage) -> dict[str, str]:
-        """Return the defaults of the coordinators' topics that differ from those of other topics now."""
+        """Return the defaults of `STATE_TOPICS` that differ from those of other topics now."""
         self._follow(image)
         defaults = {_FLUSH_MESSAGES: "1"} if self._has_flushed_topic else {}
         if self.agreed.awaits_another_file(image):

@@ -16,6 +16,8 @@ SHARE_GROUP_STATE: Final = "__share_group_state"
 INTERNAL_TOPICS: Final = frozenset((CONSUMER_OFFSETS, TRANSACTION_STATE, SHARE_GROUP_STATE))
 #: The topic of the schema registry, unless that is configured otherwise.
 SCHEMAS: Final = "_schemas"
+#: The topic in which `blumfeld mirror` records what it has written.
+MIRROR_LEDGER: Final = "__blumfeld_mirror"
 #: The name of the metadata log in Kafka, which tools refer to. It is reserved: Blumfeld has no such topic.
 CLUSTER_METADATA: Final = "__cluster_metadata"
 

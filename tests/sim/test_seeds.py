@@ -1,11 +1,15 @@
-"""A seed with a schedule of its own, for a situation that the standard seeds rarely reach."""
+"""Single seeds, for situations that the standard seeds rarely reach."""
 
 from dataclasses import replace
 
 from tests.sim.disk import SimFile
 from tests.sim.run import run
-from tests.sim.scenario import draw_without_share_group
+from tests.sim.scenario import draw_with_mirror, draw_without_share_group
 from tests.sim.schedule import parse_schedule
+
+
+def test_the_ledger_of_a_mirror_survives_power_cuts_like_its_flushed_topic():
+    assert run(draw_with_mirror(33399, 15.0)).violation is None
 
 
 def test_a_failed_sync_at_startup_loses_only_unacknowledged_data(monkeypatch) -> None:

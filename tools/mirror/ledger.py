@@ -15,13 +15,14 @@ from client.admin.admin import NewTopic
 from client.admin.topic_defaults import with_safe_min_isr
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
+from cluster.metadata.topic_names import MIRROR_LEDGER
 from cluster.records.record import NewRecord, build_batch
 from tools.backup.calls import BackupAdmin
 from tools.mirror.records import RecordReader
 
 T = TypeVar("T")
 
-LEDGER_TOPIC: Final = "__blumfeld_mirror"
+LEDGER_TOPIC: Final = MIRROR_LEDGER
 _KEY: Final = TopicPartition(LEDGER_TOPIC, 0)
 _BATCH_BYTES: Final = 2**19
 _CONFIGS: Final = {
