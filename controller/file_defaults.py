@@ -13,14 +13,17 @@ from controller.decision import MIN_INSYNC_REPLICAS, UNCLEAN_ELECTION, Context
 
 def after_broker_start(context: Context, old: Mapping[str, str], broker_id: int) -> dict[str, str]:
     """Return the cluster-wide config that replaces `old` when this broker enters service."""
-    wanted = _values_of_files(context, broker_id)
+    if not (passed := _values_of_files(context, broker_id)):
+        return dict(old)
+    # A key ends when no broker passes it on any more, but the cluster always has a min.insync.replicas.
+    wanted = dict.fromkeys(sorted(_listed(old) - {MIN_INSYNC_REPLICAS})) | passed
     keys = _listed(old) | (wanted.keys() - old.keys())
     if FILE_DEFAULTS not in old:
         # The bootstrap and the containers of 0.9.0 have copied values from files without listing the keys.
         keys |= {key for key, value in wanted.items() if old.get(key, "").strip().lower() == value}
         if not context.image.topics and old.get(MIN_INSYNC_REPLICAS) == str(context.stamp.min_insync_replicas):
             keys |= wanted.keys() & {MIN_INSYNC_REPLICAS}
-    return _with_values(old, wanted, keys) if wanted else dict(old)
+    return _with_values(old, wanted, keys)
 
 
 def after_client_change(
@@ -37,21 +40,24 @@ def _values_of_files(context: Context, starting_id: int | None = None) -> dict[s
     """Return the safest value that a broker in service has for each key, or None if no such file has the key."""
     if context.stamp.rules < V0_10.rules:
         return {}
-    texts: dict[str, list[str]] = {}
+    texts: dict[str, list[str | None]] = {}
     for broker in context.image.brokers.values():
         for each in broker.setup.defaults if broker.setup else ():
-            # The absence of a broker must not weaken what a write needs.
-            if not broker.fenced or broker.broker_id == starting_id or each.key == MIN_INSYNC_REPLICAS:
-                texts.setdefault(each.key, []).extend([each.value] if each.value else [])
+            # The absence of a broker must neither weaken what a write needs, nor give up that broker's records.
+            is_protection = each.key == MIN_INSYNC_REPLICAS or (each.key, each.value) == (UNCLEAN_ELECTION, "false")
+            if not broker.fenced or broker.broker_id == starting_id or is_protection:
+                texts.setdefault(each.key, []).append(each.value)
     if MIN_INSYNC_REPLICAS in texts:
         texts[MIN_INSYNC_REPLICAS].append(str(context.stamp.min_insync_replicas))
-    return {key: _safest(key, values) if values else None for key, values in texts.items()}
+    return {key: _safest(context, key, values) if any(values) else None for key, values in texts.items()}
 
 
-def _safest(key: str, values: Collection[str]) -> str:
+def _safest(context: Context, key: str, values: Collection[str | None]) -> str:
+    """None stands for a file that leaves the key to the controller."""
     if key == UNCLEAN_ELECTION:
-        return "false" if "false" in values else "true"
-    return max(values, key=int)
+        is_forbidden = "false" in values or (None in values and not context.stamp.unclean_leader_election_enable)
+        return "false" if is_forbidden else "true"
+    return str(max(int(each) for each in values if each))
 
 
 def _listed(config: Mapping[str, str]) -> set[str]:

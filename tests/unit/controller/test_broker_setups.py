@@ -116,6 +116,8 @@ def test_an_operators_value_wins_and_otherwise_the_present_files_count(seed):
             alter(world, key, operator[key])
         for key, values in choices.items():
             given = [value for value in values if any(file.get(key) == value for file in files.values())]
+            if key == UNCLEAN and given and not all(key in file for file in files.values()):
+                given.append("false")
             expected = operator.get(key) or (given[-1] if given else "1" if key == MIN_ISR else "")
             assert world.image.cluster_value(key) == expected
 
@@ -126,7 +128,22 @@ def test_a_removed_line_allows_no_last_unclean_election():
     assert leader_without_operator(world, {1: EMPTY}) == NO_LEADER
 
 
-def test_the_file_of_a_stopped_broker_counts_only_for_min_insync_replicas():
+@pytest.mark.parametrize(("file", "leader"), [({UNCLEAN: "false"}, NO_LEADER), ({}, 2)])
+def test_a_broker_that_forbids_unclean_elections_keeps_its_records_while_it_is_away(file, leader):
+    allowing = PASSING | {UNCLEAN: "true"}
+    world = stopped_cluster(PASSING | file, allowing, isr=(1,))
+    start(world, 2, allowing)
+    assert leader_without_operator(world, {2: EMPTY}) == leader
+    assert log_of(world, allowing, 2).endswith(f"--set {UNCLEAN}=true") == bool(file)
+
+
+def test_a_key_ends_when_no_broker_passes_it_on_any_more():
+    world = stopped_cluster(PASSING | {UNCLEAN: "true"})
+    start(world, 1, {CLUSTER_DEFAULTS: MIN_ISR})
+    assert not world.image.cluster_value(UNCLEAN)
+
+
+def test_the_file_of_a_stopped_broker_counts_only_where_it_protects_records():
     world = stopped_cluster(PASSING, PASSING | {UNCLEAN: "true", MIN_ISR: "2"})
     start(world, 1, PASSING)
     assert (world.image.cluster_value(UNCLEAN), world.image.cluster_value(MIN_ISR)) == ("", "2")
