@@ -206,9 +206,9 @@ class ControllerDiscovery:
     def _on_replaced(self) -> None:
         """End a container, which would otherwise count as healthy. A server goes on, as without any controller."""
         text = (
-            "all controllers belong to another cluster now. If they have lost their data, as in a container without a "
-            "volume, give them a volume; then empty this broker's directory, or keep its records with "
-            "`blumfeld salvage --help`"
+            "all controllers belong to another cluster now. If their former disks or volumes still exist, restart "
+            "them with those. If their data is lost, as in a container without a volume, give them a volume; then "
+            "empty this broker's directory, or keep its records with `blumfeld salvage --help`"
         )
         if self._context.identity.setup is not None:
             raise RegistrationRefused(ErrorCode.INCONSISTENT_CLUSTER_ID, text)
