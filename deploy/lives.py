@@ -99,8 +99,8 @@ class Run:
                 cure = new[0]
                 # An earlier cure may have left nothing to do. The next check judges the result.
                 docker("exec", container, "sh", "-c", f"{cure} -b {name}:9092 || true")
-            elif move := re.search(r"move the files of (\S+) to (\S+)", log):
-                cure = self._while_stopped(container, f"mv {move[1]}/* {move[2]}")
+            elif move := re.search(r"move the files of (\S+), also hidden ones, to (\S+)", log):
+                cure = self._while_stopped(container, f"shopt -s dotglob; mkdir -p {move[2]}; mv {move[1]}/* {move[2]}")
             elif status == "exited":
                 assert "blumfeld salvage" in log, f"{name} has failed without a cure: {log}"
                 directory = self._life.variables(name, is_edited=False).get("KAFKA_LOG_DIRS")

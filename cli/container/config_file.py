@@ -6,7 +6,7 @@ from typing import Final
 
 from cli.container.inputs import Inputs, is_within
 from cluster.config import zookeeper
-from cluster.config.container import DEFAULT_SETTINGS, open_client_listeners
+from cluster.config.container import DEFAULT_SETTINGS, exposed_protocols
 from cluster.config.environment import read_environment
 from cluster.config.properties import parse_properties
 from cluster.config.values import ConfigError
@@ -63,15 +63,21 @@ def check_not_weakened(inputs: Inputs, path: str | None, merged: Mapping[str, st
     if path is None or path not in _BITNAMI_FILES:
         return
     file = parse_properties(inputs.read(path) or b"", path)
-    was_open, is_open = open_client_listeners(file), open_client_listeners(merged)
     weakened = [key for key in merged if _is_weaker(key, file, merged[key].lower())]
-    if not all(was_open.values()):
-        weakened += [f"listener {name}" for name in is_open if is_open[name] and not was_open.get(name)]
+    for old, new in zip(exposed_protocols(file), exposed_protocols(merged), strict=True):
+        weakened += [f"listener {name}" for name in new if _is_weaker_listener(name, new[name], old)]
     if weakened:
         raise ConfigError(
             f"variables leave {weakened[0]} less protected than {path} does. Bitnami's image skips variables beside "
             "that file, but here they override it: remove them, or change the file"
         )
+
+
+def _is_weaker_listener(name: str, protocol: str, of_file: Mapping[str, str]) -> bool:
+    """A listener that the file lacks must be as secure as one of the file's secured listeners."""
+    former = [of_file[name]] if name in of_file else [each for each in of_file.values() if each != "PLAINTEXT"]
+    missing = [layer for layer in ("SSL", "SASL") if layer not in protocol]
+    return bool(former) and all(any(layer in each for layer in missing) for each in former)
 
 
 def _is_weaker(key: str, file: Mapping[str, str], value: str) -> bool:

@@ -41,10 +41,19 @@ def given_directories(settings: Mapping[str, str]) -> list[str]:
 
 
 def choose_directory(inputs: Inputs, volumes: Mapping[str, str]) -> str:
-    """Return the directory that has data, or else one on a lasting volume, or else one on any mount."""
+    """Return the directory that has data, or else one on a lasting volume, or else one on any mount.
+
+    Raises ConfigError if that choice would hide the data on a volume.
+    """
     mounted = [directory for point, directory in volumes.items() if point in inputs.mounts or point == _OWN]
     writable = [volumes[point] for point in volumes if point in inputs.mounts and inputs.mounts[point].is_writable]
     with_data = [each for each in mounted if has_data(inputs, each)]
+    if (lasting := [each for each in with_data if not inputs.is_ephemeral(each)]) and lasting[0] != with_data[0]:
+        # One start without the volume leaves such data, and so does a release that did not use the volume.
+        raise ConfigError(
+            f"both {lasting[0]} and {with_data[0]} have data: set KAFKA_LOG_DIRS={lasting[0]} to use the data on the "
+            f"volume, or KAFKA_LOG_DIRS={with_data[0]} to use what this container has written without that volume"
+        )
     return (with_data or [each for each in writable if not inputs.is_ephemeral(each)] or mounted)[0]
 
 
@@ -55,24 +64,28 @@ def has_data(inputs: Inputs, directory: str) -> bool:
 
 
 def data_elsewhere(inputs: Inputs, used: Sequence[str]) -> list[str]:
-    known = dict.fromkeys(directory for _, directory in ALL_VOLUMES)
-    return [each for each in known if each not in map(inputs.real_path, used) and has_data(inputs, each)]
+    own = list(map(inputs.real_path, used))
+    # A mount inside a used directory belongs to a further broker.
+    points = [each for each in inputs.mounts if not any(is_within(each, it) for it in (*own, *_SYSTEM_DIRECTORIES))]
+    known = dict.fromkeys((*(directory for _, directory in ALL_VOLUMES), *points))
+    return [each for each in known if each not in own and has_data(inputs, each)]
 
 
 def unused_storage(inputs: Inputs, used: Sequence[str], volumes: Mapping[str, str], *, is_given: bool) -> Iterator[str]:
     """Yield warnings. `is_given` says whether the user has named the `used` directories."""
-    for other in data_elsewhere(inputs, used):
+    others = data_elsewhere(inputs, used)
+    for other in others:
         yield f"the data in {other} is not used, as this node uses {used[0]}: to use it, set KAFKA_LOG_DIRS={other}"
     is_ephemeral = inputs.is_ephemeral(used[0])
     for point, mount in inputs.mounts.items():
-        is_used = any(is_within(inputs.real_path(each), point) for each in used)
-        if is_used or not mount.is_lasting or any(is_within(point, each) for each in _SYSTEM_DIRECTORIES):
+        is_taken = any(is_within(inputs.real_path(each), point) for each in (*used, *others))
+        if is_taken or not mount.is_lasting or any(is_within(point, each) for each in _SYSTEM_DIRECTORIES):
             continue
         text, target = f"the volume at {point} is not used for data, which is in {used[0]}", volumes.get(point, point)
         if is_ephemeral and (mount.is_writable or point in volumes) and inputs.file(point) == DIRECTORY:
             steps = [f"set KAFKA_LOG_DIRS={target}"] if is_given or point not in volumes else []
             if has_data(inputs, used[0]):
-                steps.insert(0, f"stop the container and move the files of {used[0]} to {target}")
+                steps.insert(0, f"stop the container and move the files of {used[0]}, also hidden ones, to {target}")
             cure = "; then ".join(steps) or "make the mount writable"
             yield f"{text} and ends with this container. To keep the data on that volume, {cure}"
         elif point in volumes and point != _OWN:

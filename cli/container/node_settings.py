@@ -69,11 +69,11 @@ def derive_settings(inputs: Inputs) -> ContainerSettings:
     path = choose_file(inputs)
     keys = {name: value for name, value in inputs.variables.items() if not _is_image_variable(name)}
     given = merge_settings(None if path is None else (Path(path), inputs.read(path) or b""), (), keys)
-    check_not_weakened(inputs, path, given.values)
     if _takes_zookeepers_place(inputs, given):
         settings = _controller(inputs, _with_directory(inputs, given, data_directory.ZOOKEEPER_VOLUMES))
     else:
         settings = _node(inputs, _with_directory(inputs, given, data_directory.node_volumes(inputs, given.values)))
+    check_not_weakened(inputs, path, settings.node.values)
     if path == APACHE_DEFAULT_FILE:
         _check_keeps_data(inputs, settings.node.values)
     settings = replace(settings, topics=topics)

@@ -116,11 +116,11 @@ def container_settings(
     return ContainerSettings(values, security.values, (*ignored, *address_notes, *alone, *security.notes))
 
 
-def open_client_listeners(settings: Mapping[str, str]) -> dict[str, bool]:
-    """Return for each client listener that other machines can reach whether it has no TLS and no login."""
+def exposed_protocols(settings: Mapping[str, str]) -> list[dict[str, str]]:
+    """Return the protocols of the listeners that other machines can reach: the clients', and the controller's."""
     listeners = settings.get("listeners") or _listeners(settings, settings.get("advertised.listeners"))
     local = [name.upper() for name, host, _ in _split_listeners(listeners) if is_loopback(host)]
-    return {name: each == "PLAINTEXT" for name, each in _protocols(settings, listeners)[0].items() if name not in local}
+    return [{name: each[name] for name in each if name not in local} for each in _protocols(settings, listeners)]
 
 
 def _from_address_variables(

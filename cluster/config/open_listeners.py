@@ -21,7 +21,7 @@ PROTOCOL_MAP: Final = "listener.security.protocol.map"
 #: The keys that ask for security. The other keys of TLS and SASL only adjust it.
 _SECURITY_KEY: Final = re.compile(
     r"(?:blumfeld\.)?(?P<layer>ssl|sasl)\.(?:keystore\.(?:location|key)|client\.auth|jaas\.config|enabled\.mechanisms"
-    r"|plain\.users|mechanism\..+|oauthbearer\.jwks\.endpoint\.url)"
+    r"|plain\.users|mechanism\..+|oauthbearer\.jwks\.endpoint\.url)|blumfeld\.first\.users"
 )
 _HTTP_LISTENERS: Final = ("blumfeld.registry.listener", "blumfeld.rest.listener")
 
@@ -100,7 +100,7 @@ def _demands_of_keys(properties: BrokerProperties, controller_name: str) -> Iter
     for prefix, key, text in (*properties.listener_keys(), *(("", *each) for each in properties.explicit.items())):
         if (match := _SECURITY_KEY.fullmatch(key)) and text.strip().lower() not in ("", "none"):
             listener = prefix.split(".")[2].upper() if prefix else controller_name * (".controller." in key)
-            yield Demand(prefix + key, match["layer"].upper(), listener)
+            yield Demand(prefix + key, (match["layer"] or "sasl").upper(), listener)
 
 
 def _demands_of_map(listeners: Listeners) -> Iterator[Demand]:
@@ -112,6 +112,8 @@ def _demands_of_map(listeners: Listeners) -> Iterator[Demand]:
             joined = [each for each in listeners.protocols if f"{each}:S" in protocol]
             meant = next(iter(joined or get_close_matches(name, listeners.protocols, n=1, cutoff=0.8)), name)
             yield Demand(f"the entry {name}:{protocol}", "SASL" if "SASL" in protocol else "SSL", meant)
+        elif name in PROTOCOLS[1:] and protocol not in PROTOCOLS:
+            yield Demand(f"the reversed entry {name}:{protocol}", "SASL" if "SASL" in name else "SSL", protocol)
     for name in listeners.protocols:
         if words := {"SSL", "TLS", "MTLS", "SASL"}.intersection(re.split("[-_]", name)):
             yield Demand(f"the name {name}", "SASL" if "SASL" in words else "SSL", name)

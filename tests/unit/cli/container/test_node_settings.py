@@ -1,14 +1,20 @@
 """What a container was given is used or named. What would open a secured node, or hide its data, is refused."""
 
-from itertools import combinations
+import re
+import subprocess
+from contextlib import nullcontext
+from itertools import combinations, permutations, product
+from pathlib import Path
 
 import pytest
 
+from broker.log.names import CATALOGS
 from cli.container.config_file import APACHE_DEFAULT_FILE, MOUNTED_FILES, OWN_FILE
 from cli.container.inputs import DIRECTORY, Inputs, Mount, is_within, parse_mounts
 from cli.container.node_settings import derive_settings
 from cli.container.settings import read_container
 from cluster.config.keys import EPHEMERAL_LOG_DIR
+from cluster.config.open_listeners import PROTOCOLS
 from cluster.config.values import ConfigError
 
 OWN = "/var/lib/blumfeld"
@@ -44,10 +50,39 @@ def test_the_data_goes_to_a_volume_and_any_other_volume_is_named(volumes):
 def test_earlier_data_stays_in_use_until_it_is_moved_as_the_warning_says(volume):
     settings = derive(volumes=[volume], data=[OWN])
     assert settings.config().log_dir == OWN
-    target = said(settings).partition(f"move the files of {OWN} to ")[2]
+    target = said(settings).partition(f"move the files of {OWN}, also hidden ones, to ")[2]
     moved = derive(volumes=[volume], data=[target])
     assert (moved.config().log_dir, said(moved), is_within(target, volume)) == (target, "", True)
-    assert "the data in " in said(derive(volumes=[volume], data=[OWN, target]))
+
+
+@pytest.mark.parametrize("volume", VOLUMES[1:])
+def test_a_start_without_the_volume_leaves_nothing_that_hides_its_data(volume):
+    directory = derive(volumes=[volume]).config().log_dir
+    given = {"volumes": [volume], "data": [OWN, directory]}
+    if volume in VOLUMES[1:3]:
+        assert derive(**given).config().log_dir == directory
+    else:
+        with pytest.raises(ConfigError, match=f"KAFKA_LOG_DIRS={directory}"):
+            derive(**given)
+    for used, other in permutations(given["data"]):
+        warnings = said(derive({"KAFKA_LOG_DIRS": used}, **given))
+        assert f"the data in {other} is not used" in warnings
+        assert "move the files" not in warnings
+
+
+@pytest.mark.parametrize("volume", ["/var/lib/kafka", "/bitnami/kafka", "/mine"])
+def test_the_data_of_a_removed_variable_is_named(volume):
+    assert f"the data in {volume} is not used" in said(derive(volumes=[OWN, volume], data=[volume]))
+
+
+def test_the_manuals_command_moves_hidden_files_too_and_creates_the_directory(tmp_path):
+    manual = (Path(__file__).parents[4] / "docs/deployment.md").read_text()
+    names = {"meta.properties", *CATALOGS}
+    (tmp_path / "OLD").mkdir()
+    for name in names:
+        (tmp_path / "OLD" / name).touch()
+    subprocess.run(["bash", "-c", re.search("--volumes-from .* -c '(.*)'", manual)[1]], cwd=tmp_path, check=True)
+    assert {each.name for each in (tmp_path / "NEW").iterdir()} == names
 
 
 @pytest.mark.parametrize(
@@ -112,17 +147,33 @@ def test_a_file_that_earlier_releases_did_not_read_hides_no_data():
 @pytest.mark.parametrize(
     ("key", "value"),
     [
-        ("LISTENERS", "PLAINTEXT://:9092"),
-        ("LISTENER_SECURITY_PROTOCOL_MAP", "SASL_PLAINTEXT:PLAINTEXT"),
-        ("SSL_CLIENT_AUTH", "none"),
-        ("ALLOW_EVERYONE_IF_NO_ACL_FOUND", "true"),
+        ("CFG_LISTENERS", "PLAINTEXT://:9092"),
+        ("CFG_LISTENER_SECURITY_PROTOCOL_MAP", "SASL_PLAINTEXT:PLAINTEXT"),
+        ("CFG_SSL_CLIENT_AUTH", "none"),
+        ("TLS_SSL_CLIENT_AUTH", "none"),
+        ("CFG_ALLOW_EVERYONE_IF_NO_ACL_FOUND", "true"),
     ],
 )
 def test_no_variable_weakens_bitnamis_file(key, value):
-    files = {MOUNTED_FILES[2]: SECURED + b"ssl.client.auth=required\nauthorizer.class.name=Any"}
+    listeners = SECURED.replace(b":9092", b":9092,SSL://:9094")
+    files = {MOUNTED_FILES[2]: listeners + b"ssl.client.auth=required\nauthorizer.class.name=Any"}
     assert derive({"KAFKA_CFG_NODE_ID": "5"}, files=files).node.values["node.id"] == "5"
     with pytest.raises(ConfigError, match="less protected"):
-        derive({f"KAFKA_CFG_{key}": value}, files=files)
+        derive({f"KAFKA_{key}": value}, files=files)
+
+
+@pytest.mark.parametrize(("name", "old", "new"), list(product(("OUT", "CONTROLLER"), PROTOCOLS, PROTOCOLS)))
+def test_no_variable_takes_tls_or_the_login_from_a_listener_of_bitnamis_file(name, old, new):
+    file = f"listeners=OUT://:9092,CONTROLLER://:9093\nlistener.security.protocol.map={name}:{old}"
+    is_weaker = any(layer in old and layer not in new for layer in ("SSL", "SASL"))
+    with pytest.raises(ConfigError, match=f"{name} less protected") if is_weaker else nullcontext():
+        derive({MAP: f"{name}:{new}"}, files={MOUNTED_FILES[2]: file.encode()})
+
+
+@pytest.mark.parametrize("protocol", PROTOCOLS[1:])
+def test_a_reversed_entry_of_the_map_opens_no_listener(protocol):
+    with pytest.raises(ConfigError, match="asks for security"):
+        derive({"KAFKA_LISTENERS": "OUT://:9092", MAP: f"{protocol}:OUT"}).config()
 
 
 @pytest.mark.parametrize(
@@ -132,6 +183,7 @@ def test_no_variable_weakens_bitnamis_file(key, value):
         {"KAFKA_LISTENER_NAME_OUT_PLAIN_SASL_JAAS_CONFIG": "Module required;"},
         {"KAFKA_OPTS": "-Djava.security.auth.login.config=/users.conf"},
         {"KAFKA_SSL_KEYSTORE_FILENAME": "kafka.jks"},
+        {"KAFKA_BLUMFELD_FIRST_USERS": "SCRAM-SHA-256=[name=admin,password=secret]"},
     ],
 )
 @pytest.mark.parametrize("listeners", [{}, {"KAFKA_LISTENERS": "OUT://:9092"}])
