@@ -90,6 +90,7 @@ class PeerTable:
             self._uninformed_ms = now_ms
         pause_ms = TICK_MS if self.may_lack_metadata() else TICK_MS + max(0, -heartbeat_overdue_ms)
         self._tick_due_ms = now_ms + pause_ms
+        self.lease.on_tick(now_ms, self._tick_due_ms)
         return pause_ms
 
     @property

@@ -4,10 +4,11 @@ from dataclasses import replace
 
 import pytest
 
+from broker.peer_state.lease import Lease
 from broker.peer_state.table import TICK_MS
 from broker.replication.leadership import ACKS_ALL, PREFERRED_ELECTION_MS
 from cluster.errors import ErrorCode, KafkaError
-from cluster.timeouts import DEFAULT_TIMEOUTS, ELECTION_MS
+from cluster.timeouts import ATTEMPT_MS, DEFAULT_TIMEOUTS, ELECTION_MS, Timeouts
 from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
 from tests.unit.broker.api.discovery.test_redirects import Leader
 from tests.unit.broker.peer_state.rig import find_all_down, image_of
@@ -19,12 +20,12 @@ LEASE_MS = DEFAULT_TIMEOUTS.lease_ms
 class PausedLeader(Leader):
     """The broker has just woken, and no timer has run yet."""
 
-    def __init__(self, directory, pause_ms=LEASE_MS, state=None):
+    def __init__(self, directory, pause_ms=LEASE_MS, state=None, lease_ms=LEASE_MS):
         super().__init__(directory, state)
         self.peers.image = lambda: image_of(1, 2, 3)
-        self.lease = self.peers.lease = self.partition._lease
-        self.responded_ms = self.clock.now_ms()
-        self.lease.renew(self.responded_ms, self.responded_ms)
+        self.peers.timeouts = Timeouts(lease_ms)
+        self.lease = self.peers.lease = self.partition.leading()._lease = Lease(self.peers.timeouts)
+        self.run(TICK_MS, has_controllers=True)
         self.clock.advance(pause_ms)
 
     def produce(self):
@@ -48,8 +49,23 @@ class PausedLeader(Leader):
             self.partition.leading().on_tick(now_ms)
 
 
-def test_a_pause_within_the_lease_delays_nothing(tmp_path):
-    assert PausedLeader(tmp_path, LEASE_MS - 1).produce()() == ErrorCode.NONE
+def test_a_short_pause_delays_nothing(tmp_path):
+    assert PausedLeader(tmp_path, ATTEMPT_MS).produce()() == ErrorCode.NONE
+
+
+@pytest.mark.parametrize("lease_ms", [2000, 6000, 30_000])
+@pytest.mark.parametrize("pause_ms", [2000, 5000, 40_000])
+@pytest.mark.parametrize("is_replaced", [False, True])
+def test_an_election_during_a_pause_loses_no_write_with_any_lease(tmp_path, lease_ms, pause_ms, is_replaced):
+    leader = PausedLeader(tmp_path, pause_ms, lease_ms=lease_ms)
+    before_timers = leader.produce()
+    leader.run(2 * TICK_MS, has_controllers=True)
+    after_timers = leader.produce()
+    if is_replaced:
+        leader.partition.on_image(image(2, 5), 0)
+    else:
+        leader.run(ELECTION_MS, has_controllers=True)
+    assert before_timers() == after_timers() == (ErrorCode.NOT_LEADER_OR_FOLLOWER if is_replaced else ErrorCode.NONE)
 
 
 def test_a_write_is_acknowledged_once_every_successor_has_it(tmp_path):
