@@ -41,6 +41,8 @@ CONTROLLER_PORT_OFFSET = 100
 NODES_MAX = 99
 #: Timeout for a killed process to exit.
 _KILL_TIMEOUT_S = 30.0
+#: Pauses and cuts are what a local cluster is for, so they take effect sooner than on servers.
+_LEASE = {"broker.session.timeout.ms": "2000"}
 
 
 class ClusterError(Exception):
@@ -212,6 +214,13 @@ def reconfigure_node(node: LocalNode, settings: Mapping[str, str]) -> None:
     write_properties(node, node.settings() | dict(settings))
 
 
+def add_missing_leases(nodes: Sequence[LocalNode]) -> None:
+    """Releases before 0.10.0 wrote no lease, because their default was that of a local cluster."""
+    for node in nodes:
+        if node.settings().keys().isdisjoint(_LEASE):
+            reconfigure_node(node, _LEASE)
+
+
 def print_ignored_settings(cluster: LocalCluster) -> None:
     """Warn on standard error of the keys that the nodes ignore, which they only write to their logs."""
     for warning in BrokerProperties.of(cluster.nodes[0].settings()).warnings:
@@ -271,8 +280,7 @@ def _base_properties(cluster: LocalCluster, node: LocalNode) -> dict[str, str]:
         "log.dir": str(node.directory / "data"),
         "default.replication.factor": str(replicas),
         "min.insync.replicas": "2" if replicas == 3 else "1",
-        # Pauses and cuts are what a local cluster is for, so they take effect sooner than on servers.
-        "broker.session.timeout.ms": "2000",
+        **_LEASE,
     }
 
 

@@ -27,6 +27,7 @@ from testkit.local.cluster import (
     ClusterError,
     LocalCluster,
     LocalNode,
+    add_missing_leases,
     add_store,
     create,
     discard,
@@ -223,6 +224,7 @@ def wait_until_in_service(
 
 def start_nodes(cluster: LocalCluster, nodes: Sequence[LocalNode]) -> float:
     """Start stopped nodes, wait until they are in service and return the elapsed seconds. Raises ClusterError."""
+    add_missing_leases(nodes)
     processes = {node: start_node(node) for node in nodes}
     return wait_until_in_service(cluster, nodes, lambda node: processes[node].poll() is not None)
 
@@ -267,6 +269,7 @@ def _find_or_create(
         raise ClusterError(f"the cluster in {directory} is already running; {advice}")
     if settings:
         reconfigure(cluster, settings)
+    add_missing_leases(cluster.nodes)
     write(f"starting the existing cluster in {directory}")
     return cluster
 

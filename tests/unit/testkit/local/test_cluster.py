@@ -9,6 +9,7 @@ import sys
 
 from cluster.config.properties import parse_properties, render_properties
 from testkit.local.cluster import add_store, create, load, secure, stop_all
+from testkit.local.up import _find_or_create
 
 #: A script that locks a node's data directory and ignores SIGTERM.
 STUBBORN = """
@@ -36,6 +37,14 @@ def test_cluster_files_do_not_contain_the_cluster_path(tmp_path):
     secure(create(lab, 3, 19092, CLUSTER_ID, {}))
     assert not [text for text in texts(lab) if str(tmp_path) in text]
     assert log_dirs(load(lab)) == [str(lab / f"node-{number}/data") for number in (1, 2, 3)]
+
+
+def test_a_directory_of_an_earlier_release_keeps_its_lease(tmp_path):
+    cluster = create(tmp_path, 2, 19092, CLUSTER_ID, {"broker.session.timeout.ms": "9000"})
+    earlier = cluster.node(1).properties_file
+    earlier.write_text(earlier.read_text().replace("broker.session.timeout.ms=9000", ""))
+    found = _find_or_create(tmp_path, None, None, {}, print)
+    assert [node.config().timeouts.lease_ms for node in found.nodes] == [2000, 9000]
 
 
 def test_a_moved_cluster_takes_its_data_with_it(tmp_path):
