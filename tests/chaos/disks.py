@@ -77,7 +77,8 @@ class Disk:
         descriptor = os.open(self.folder / _BALLAST, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC)
         try:
             for size in (_MIB, 1 << 12, 1):
-                while True:
+                # A broker frees its reserve meanwhile, and single bytes would need many minutes for that.
+                for _ in range(1 << 12):
                     try:
                         os.write(descriptor, bytes(size))
                     except OSError:
