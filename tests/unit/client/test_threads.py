@@ -25,6 +25,9 @@ def test_work_is_done_on_the_loop_of_another_thread():
 
 
 def test_work_for_a_closed_loop_is_rejected_without_a_warning(recwarn):
+    # The garbage of earlier tests may warn too.
+    gc.collect()
+    recwarn.clear()
     loop = asyncio.new_event_loop()
     loop.close()
     with pytest.raises(RuntimeError, match="closed"):
