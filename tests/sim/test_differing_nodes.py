@@ -7,7 +7,6 @@ import asyncio
 import pytest
 
 from broker.peer_state.polling import INTERVAL_MS
-from broker.peer_state.table import TIMEOUT_MS
 from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceType
 from client.consumer.consumer import Consumer
 from client.offsets import OffsetAndMetadata
@@ -19,6 +18,7 @@ from cluster.ids import TopicPartition
 from cluster.records.batch import parse_header
 from cluster.records.compression import CompressionType
 from cluster.records.record import NewRecord, build_batch, decode_records
+from cluster.timeouts import ATTEMPT_MS
 from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from tests.sim import host
 from tests.sim.clients import NAMES_ONLY
@@ -140,7 +140,7 @@ def test_one_wrong_value_does_no_harm(name, value, role, monkeypatch):
                 lab.start(node)
             await lab.in_sync()
             # The followers may be in sync before the leader has read their settings.
-            await asyncio.sleep((INTERVAL_MS + TIMEOUT_MS) / 1000)
+            await asyncio.sleep((INTERVAL_MS + ATTEMPT_MS) / 1000)
         await lab.in_sync()
         assert await lab.write_as_usual(acks=-1) == {ErrorCode.NONE}
         await lab.use_coordinators()
@@ -210,7 +210,7 @@ def test_a_record_without_a_key_that_a_wrong_policy_has_let_in_is_kept(role):
         if role == "leads":
             await lab.in_sync()
             await lab.make_leader(WRONG)
-        await asyncio.sleep((INTERVAL_MS + TIMEOUT_MS) / 1000)
+        await asyncio.sleep((INTERVAL_MS + ATTEMPT_MS) / 1000)
         async with lab.client(Producer) as producer:
             await producer.send(T0.topic, b"no key")
         for node in OTHERS if role == "is alone" else ():
