@@ -29,6 +29,7 @@ from cluster.net.failures import cancel_and_wait
 from cluster.seams import Clock, Stream, StreamBroken
 from cluster.tasks.steps import SharedSteps, Steps
 from cluster.tasks.turns import finish
+from cluster.timeouts import DEFAULT_TIMEOUTS, Timeouts
 
 log = logging.getLogger(__name__)
 
@@ -38,8 +39,6 @@ RECORDS_MAX = 20_000
 #: Entries are batched into updates of up to about this size.
 UPDATE_BYTES = 2**20
 CHUNK_BYTES = 2**20
-#: A watcher is disconnected if sending one chunk takes longer than this.
-SEND_TIMEOUT_MS = 5000
 WATCHERS_MAX = 1000
 
 _ENTRY = codec(MetadataEntry)
@@ -70,8 +69,9 @@ class _CachedEntry:
 class MetadataLog:
     """The history. The state machine appends to it and watchers read it, all on one event loop."""
 
-    def __init__(self, clock: Clock) -> None:
+    def __init__(self, clock: Clock, timeouts: Timeouts = DEFAULT_TIMEOUTS) -> None:
         self._clock = clock
+        self._timeouts = timeouts
         self._image = MetadataImage()
         #: All entries above `_base_offset`, in order.
         self._history: deque[_CachedEntry] = deque()
@@ -163,7 +163,7 @@ class MetadataLog:
             for start in range(0, len(data), CHUNK_BYTES):
                 piece = data[start : start + CHUNK_BYTES]
                 chunk = _CHUNK.encode(WatchChunk(data=piece, last=start + CHUNK_BYTES >= len(data)))
-                timer = self._clock.call_later_ms(SEND_TIMEOUT_MS, stream.abort)
+                timer = self._clock.call_later_ms(self._timeouts.progress_ms, stream.abort)
                 try:
                     await stream.send(chunk)
                 finally:

@@ -63,7 +63,7 @@ class ControllerServer:
         self._net = net
         self._disk = disk
         self._spawner = spawner
-        self._metadata_log = MetadataLog(clock)
+        self._metadata_log = MetadataLog(clock, config.timeouts)
         fan_out = MetadataFanOut(self._metadata_log)
         machine = ControllerMachine(fan_out)
         if quorum is None:

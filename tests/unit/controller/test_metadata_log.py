@@ -11,6 +11,7 @@ from cluster.metadata.serde import codec
 from cluster.metadata.updates import image_after
 from cluster.seams import StreamBroken
 from cluster.tasks import steps
+from cluster.timeouts import DEFAULT_TIMEOUTS
 from controller import metadata_log
 from controller.metadata_log import MetadataLog
 from tests.fakes.clocks import LoopClock
@@ -208,7 +209,7 @@ def test_a_watcher_that_does_not_read_is_disconnected() -> None:
         await ours.send(codec(WatchRequest).encode(WatchRequest(offset=-1)))
         started = LoopClock().now_ms()
         await serving
-        assert LoopClock().now_ms() - started >= metadata_log.SEND_TIMEOUT_MS
+        assert LoopClock().now_ms() - started >= DEFAULT_TIMEOUTS.progress_ms
 
     run(scenario)
 
