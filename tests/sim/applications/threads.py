@@ -164,8 +164,46 @@ class Program:
                 is_done.set()
             steering.result()
 
+    def queue_workers(self):
+        """Threads share a queue. No record is accepted without being handled, and none comes again after a commit."""
+        partition, handled = self.fill(120), []
+        with sync.Admin(self.settings) as admin:
+            admin.alter_share_group_offsets(self.name, {partition: 0})
+        settings = self.settings | {"group.id": self.name, "max.poll.records": self.rng.choice((1, 7, 500))}
 
-PROGRAMS = [Program.senders, Program.callbacks, Program.interrupted_reader, Program.steered_reader]
+        def handle(records):
+            for record in records:
+                with record:
+                    handled.append(record.offset)
+
+        def work(line_count, iterates):
+            with suppress(Interrupt), _interrupt_at(line_count):
+                for _ in range(5):
+                    handle([consumer.next_record()] if iterates else consumer.poll(_WAIT_MS, max_records=3))
+
+        with ThreadPoolExecutor() as pool, sync.ShareConsumer(settings) as consumer:
+            consumer.subscribe(self.name)
+            handle(consumer.poll(_WAIT_MS, max_records=3))
+            consumer.commit()
+            confirmed = handled.copy()
+            for worker in [pool.submit(work, self.rng.randint(1, 250), self.rng.random() < 0.5) for _ in range(3)]:
+                worker.result(_WAIT_MS / 1000)
+        with sync.ShareConsumer(settings) as consumer:
+            consumer.subscribe(self.name)
+            while len(set(handled)) < 120:
+                records = consumer.poll(_WAIT_MS)
+                assert records, "a record is never handled"
+                handle(records)
+        assert [each for each in handled if each in confirmed] == confirmed, "a confirmed record has come again"
+
+
+PROGRAMS = [
+    Program.senders,
+    Program.callbacks,
+    Program.interrupted_reader,
+    Program.steered_reader,
+    Program.queue_workers,
+]
 
 
 def name_of(seed):
