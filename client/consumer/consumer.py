@@ -202,6 +202,8 @@ class Consumer(Generic[KeyT, ValueT]):
     @property
     def group_metadata(self) -> Identity:
         """This consumer's group identity, for committing its offsets in a transaction (KIP-447)."""
+        self._progress.has_transactions = self._coordinator is not None and not self._config.enable_auto_commit
+        self._progress.on_offsets_shared()
         if self._session is not None:
             return self._session.last_identity
         return Identity(self._config.group_id)
@@ -458,6 +460,7 @@ class Consumer(Generic[KeyT, ValueT]):
         Pass the result to `producer.send_offsets` to commit it in a transaction.
         """
         self._progress.review(self._clock.now_ms())
+        self._progress.on_offsets_shared()
         return self._progress.returned()
 
     def commit_async(self, offsets: Offsets | None = None, callback: CommitCallback | None = None) -> None:
@@ -703,7 +706,8 @@ class Consumer(Generic[KeyT, ValueT]):
         coordinator = self._require_coordinator()
         session = self._session
         if session is None:
-            await coordinator.commit(lambda: self.group_metadata, commit.offsets, deadline, topic_id=commit.topic_id)
+            identity = Identity(self._config.group_id)
+            await coordinator.commit(lambda: identity, commit.offsets, deadline, topic_id=commit.topic_id)
         else:
             await coordinator.commit(
                 session.committer, commit.offsets, deadline, session.on_commit_rejected, commit.topic_id
@@ -759,6 +763,7 @@ class Consumer(Generic[KeyT, ValueT]):
         self._on_positions_changed(*moved)
 
     def _position(self, partition: TopicPartition) -> int | None:
+        self._progress.review(self._clock.now_ms())
         offset = self._ready.next_offsets().get(self._check_assigned(partition))
         return self._fetcher.position(partition) if offset is None else offset
 

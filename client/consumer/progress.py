@@ -1,6 +1,7 @@
 """How far the program has handled each partition, and in which topic of that name. Every commit comes from here.
 
-A record is handled once its worker asks for more, commits, or ends normally. Leaving a buffer never makes it handled.
+A record is handled once its worker asks for more or commits. Leaving a buffer never makes it handled. A task that ends
+normally may have returned its records, so those are handled once the program asks for more, commits or closes normally.
 If the work may have been cut short, the partition goes back to the worker's first record.
 """
 
@@ -41,6 +42,8 @@ class Progress:
         self._others: dict[Worker, _Work] = {}
         #: The topic of the last records that the program got, in which it means the offsets that it names.
         self.read_topic_ids: dict[TopicPartition, Uuid] = {}
+        #: Whether a producer may commit the offsets.
+        self.has_transactions = False
         #: Called with the partitions that start again in a new topic.
         self.on_recreated: Callable[[list[TopicPartition]], None] = lambda _: None
 
@@ -60,6 +63,11 @@ class Progress:
         self.review(now_ms)
         self._finish(lambda worker: worker.is_same(committer) or not worker.is_interrupted())
 
+    def on_offsets_shared(self) -> None:
+        """The program has taken an argument of `send_offsets`."""
+        for worker in self._workers():
+            worker.may_have_committed = self.has_transactions
+
     def on_end(self, closer: Caller) -> None:
         """The program gives up all partitions."""
         self._repeat(
@@ -74,7 +82,7 @@ class Progress:
 
     def on_task_ended(self, now_ms: int) -> None:
         self.review(now_ms)
-        if self.worker.task is not None and not self.worker.is_running():
+        if self.worker.task is not None and not self.worker.is_running() and not self._ready.in_hand:
             self.worker = _NOBODY
 
     def on_failure(self) -> None:
@@ -105,7 +113,7 @@ class Progress:
         late = [each for each, work in self._others.items() if now_ms - work.since_ms > self._work_ms_max]
         if ended or late:
             self._repeat(lambda worker: worker in ended and worker.is_interrupted())
-            self._finish(lambda worker: worker in ended or worker in late)
+            self._finish(lambda worker: worker is not self.worker and worker in ended + late)
 
     def load(self, records_max: int) -> None:
         """Make the next records of the fetcher ready. Raises as `Fetcher.take` does."""
@@ -151,7 +159,12 @@ class Progress:
         self, offsets: Mapping[TopicPartition, int | OffsetAndMetadata], topic_ids: Mapping[TopicPartition, Uuid]
     ) -> PendingCommit:
         """Begin a commit of offsets that the program has chosen. Raises TypeError or ValueError."""
-        return self._commits.add(check_offsets("offsets", offsets), lambda each: topic_ids.get(each, ZERO_UUID))
+        checked = check_offsets("offsets", offsets)
+        self._ready.finish_before({partition: each.offset for partition, each in checked.items()})
+        for work in self._others.values():
+            for partition in work.offsets.keys() & checked.keys():
+                work.offsets[partition] = max(work.offsets[partition], checked[partition].offset)
+        return self._commits.add(checked, lambda each: topic_ids.get(each, ZERO_UUID))
 
     # Records in hand.
 
@@ -178,5 +191,8 @@ class Progress:
             returned = self.returned()
             self._ready.remove(firsts.__contains__)
             for partition in firsts.keys() & returned.keys():
-                self._fetcher.seek(partition, min(firsts[partition], returned[partition].offset))
+                if any(each.may_have_committed for each in workers):
+                    self._fetcher.seek_to_committed(partition)
+                else:
+                    self._fetcher.seek(partition, min(firsts[partition], returned[partition].offset))
         self._finish(workers.__contains__)

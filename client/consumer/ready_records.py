@@ -5,7 +5,7 @@ read them. So they are only changed by single operations of a deque, and are ite
 """
 
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from itertools import groupby, islice
 from operator import itemgetter
@@ -88,9 +88,14 @@ class ReadyRecords:
     def discard(self, is_discarded: Callable[[tuple[str, int]], bool]) -> None:
         """Remove the records of some partitions."""
         self.remove(is_discarded)
-        self._discarded = {
-            id(each): each for each in self.in_hand if id(each) in self._discarded or is_discarded(each[:2])
-        }
+        self._discard_in_hand(lambda record: is_discarded(record[:2]))
+
+    def finish_before(self, offsets: Mapping[tuple[str, int], int]) -> None:
+        """Stop counting the records in hand that precede their partition's offset."""
+        self._discard_in_hand(lambda record: record.offset < offsets.get(record[:2], 0))
+
+    def _discard_in_hand(self, is_discarded: Callable[[ConsumerRecord], bool]) -> None:
+        self._discarded = {id(each): each for each in self.in_hand if id(each) in self._discarded or is_discarded(each)}
 
     def remove(self, is_removed: Callable[[tuple[str, int]], bool]) -> dict[TopicPartition, int]:
         """Like `discard`, but keep the records in hand. Return the first removed offset of each partition."""

@@ -61,6 +61,8 @@ class Worker:
         self._asker = asker
         #: Workers with the same task have one set of records in hand. So have all threads, as a pool takes turns.
         self.task: asyncio.Task[Any] | None = None
+        #: Whether its offsets may be in a transaction. Only the coordinator then knows which records are handled.
+        self.may_have_committed = False
 
     def is_same(self, other: Caller) -> bool:
         return other.identity == self._asker.identity

@@ -23,6 +23,18 @@ async def _copy(site, consumer, producer, records):
             raise WorkFailed
 
 
+async def _take_turn(site, consumer, producer):
+    """Copy the records of one poll. The work that follows the transaction may fail."""
+    try:
+        if records := await site.call(consumer.poll(500)):
+            await site.call(_copy(site, consumer, producer, records))
+    except (AbortableError, WorkFailed, Cut):
+        consumer.seek_to_committed()
+        await asyncio.sleep(0.01)
+    if site.chance(0.3):
+        raise WorkFailed
+
+
 async def _work(site, name, group):
     while True:
         consumer = site.client(Consumer, **site.draw(READING | _EXACTLY_ONCE) | group)
@@ -31,12 +43,9 @@ async def _work(site, name, group):
             async with consumer, producer:
                 consumer.subscribe("in")
                 while not site.chance(0.02):
-                    try:
-                        if records := await site.call(consumer.poll(500)):
-                            await site.call(_copy(site, consumer, producer, records))
-                    except (AbortableError, WorkFailed, Cut):
-                        consumer.seek_to_committed()
-                        await asyncio.sleep(0.01)
+                    turn = _take_turn(site, consumer, producer)
+                    with suppress(WorkFailed):
+                        await (site.spare(asyncio.create_task(turn)) if site.chance(0.5) else turn)
 
 
 async def copiers(site):

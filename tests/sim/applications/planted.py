@@ -59,6 +59,7 @@ FAULTS = {
     "readers": [
         Fault("a cancelled worker is done", TaskWorker.is_interrupted, "return ", "return False and "),
         Fault("close overlooks an exception", Progress.on_end, "worker.has_new_exception(closer)", "False"),
+        Fault("a task's result is handled", Progress.review, "worker is not self.worker and ", ""),
         Fault("one worker speaks for all", Progress.on_request, "other.task is worker.task", "True"),
         Fault(
             "a pause forgets the records in hand", Consumer.pause, "paused = ", "self._ready.in_hand = (); paused = "
@@ -80,6 +81,7 @@ FAULTS = {
         Fault("a poll decompresses everything", Fetcher.take, "max(1, ", "max(2**40, "),
     ],
     "copiers": [
+        Fault("a committed transaction is repeated", Progress.on_offsets_shared, "self.has_transactions", "False"),
         Fault("a former member sends offsets", Consumer.group_metadata.fget, "last_identity", "membership.identity"),
     ],
     "developer": [

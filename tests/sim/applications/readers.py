@@ -45,13 +45,17 @@ class Member(RebalanceListener):
             taken = await site.call(request, 0.4)
         return [taken] if self.iterates else taken
 
-    async def work(self, *, is_alone=True):
+    async def take_in_own_task(self):
+        """As `wait_for` runs a function of the program. The task has ended before the work on its records begins."""
+        return await self.site.spare(asyncio.create_task(self.take()))
+
+    async def work(self, take, *, is_alone=True):
         site, consumer = self.site, self.consumer
         while not self.group.is_done and not site.chance(0.01):
             if not site.chance(0.7):
                 consumer.resume(*consumer.paused)
             try:
-                records = await self.take()
+                records = await take()
             except (Cut, TimeoutError, KafkaError):
                 await asyncio.sleep(0.02)
                 continue
@@ -83,11 +87,11 @@ class Member(RebalanceListener):
 
     async def in_block(self):
         async with self.consumer:
-            await self.work()
+            await self.work(self.rng.choice((self.take, self.take_in_own_task)))
 
     async def with_finally(self):
         try:
-            await self.work()
+            await self.work(self.rng.choice((self.take, self.take_in_own_task)))
         finally:
             await self.site.call(self.consumer.close())
 
@@ -96,7 +100,7 @@ class Member(RebalanceListener):
         site, count = self.site, self.rng.choice((1, 1, 2))
         async with self.consumer:
             for _ in range(self.rng.randint(1, 3)):
-                tasks = [asyncio.create_task(self.work(is_alone=count == 1)) for _ in range(count)]
+                tasks = [asyncio.create_task(self.work(self.take, is_alone=count == 1)) for _ in range(count)]
                 await asyncio.wait(tasks, timeout=self.rng.uniform(0.2, 1.5) if site.is_storm else None)
                 for task in tasks:
                     task.cancel()

@@ -419,3 +419,46 @@ def test_without_a_committed_offset_records_are_reread_from_where_reading_began(
             assert [await consumer.position(each) for each in (A, B)] == [3, 3]
 
     run(scenario)
+
+
+@pytest.mark.parametrize("has_second_worker", [False, True])
+def test_a_failed_worker_leaves_only_the_records_that_it_has_not_committed(has_second_worker: bool) -> None:
+    async def scenario(fake: FakeCluster) -> None:
+        async def work() -> None:
+            assert len(await consumer.poll(10_000)) == 3
+            if has_second_worker:
+                await asyncio.create_task(ask())
+            await consumer.commit({A: 2})
+            raise LookupError
+
+        async def ask() -> None:
+            await consumer.poll()
+
+        async with Consumer(settings(fake)) as consumer:
+            consumer.assign([A])
+            with pytest.raises(LookupError):
+                await asyncio.create_task(work())
+            assert await consumer.position(A) == 2
+        assert fake.groups.groups["billing"].committed[A][0] == 2
+
+    run(scenario)
+
+
+@pytest.mark.parametrize(("sends_offsets", "position"), [(False, 1), (True, 0)])
+def test_a_failed_worker_goes_back_to_the_committed_offset_only_after_send_offsets(sends_offsets, position) -> None:
+    async def scenario(fake: FakeCluster) -> None:
+        async def work() -> None:
+            for _ in range(2):
+                await anext(consumer)
+            if sends_offsets:
+                consumer.consumed()
+            raise LookupError
+
+        async with Consumer(settings(fake, enable_auto_commit=False)) as consumer:
+            consumer.assign([A])
+            assert consumer.group_metadata
+            with pytest.raises(LookupError):
+                await asyncio.create_task(work())
+            assert await consumer.position(A) == position
+
+    run(scenario)
