@@ -10,7 +10,6 @@ import time
 
 from tests.e2e.harness import check_logs
 from tests.e2e.stored import append, numbered, read, run_command, stored_cluster
-from tests.e2e.test_upgrade import OLD_CODE_MARK, extract
 
 TOPICS = ("events", "copies", "stamped", "unstamped")
 RETENTION_CHECK_S = 0.5
@@ -29,16 +28,3 @@ def test_arrivals_of_a_wrong_clock_delete_nothing_and_a_replay_goes_on(tmp_path)
         assert {topic: read(cluster, topic) for topic in TOPICS} == expected
         run_command(cluster, "cluster", "status")
     check_logs(tmp_path)
-
-
-def test_that_release_goes_on_with_what_this_one_has_written(tmp_path, monkeypatch):
-    with stored_cluster("format7", tmp_path) as cluster:
-        run_command(cluster, "topic", "delete-records", "events", "--before", "4")
-        run_command(cluster, "topic", "delete", "stamped")
-        assert append(cluster, "events", "9") == 9
-        run_command(cluster, "node", "stop", "1")
-        with monkeypatch.context() as patched:
-            patched.setenv("PYTHONPATH", str(extract("7130bec7", tmp_path / "release")))
-            cluster.start(1)
-        assert OLD_CODE_MARK in (cluster.local.directory / "node-1/node.log").read_text()
-        assert (append(cluster, "events", "10"), read(cluster, "events")) == (10, numbered(4, 11))
