@@ -118,7 +118,7 @@ test: $(VENV)/development      ## the quick unit tests, and the README's promise
 gate: $(VENV)/development      ## what .ci/run checks after `make test`
 	@$(RUN) gate
 
-test-all: $(VENV)/development  ## every piece of tests/levels.py, in hours; PICK='e2e chaos' for some, LEVEL=gate with fewer examples
+test-all: $(VENV)/development  ## every piece of tests/levels.py, in hours; PICK='other-e2e chaos' for some, LEVEL=gate with fewer examples
 	@$(RUN) --level $(or $(LEVEL),all) $(or $(PICK),quick gate all)
 
 .PHONY: lint units promises
@@ -137,13 +137,13 @@ promises: $(VENV)/development
 test-long: test-long-timed test-long-untimed ## the unit tests and end-to-end tests that `make test` leaves out
 
 test-long-timed: $(VENV)/development
-	@$(RUN) --level all e2e slow-e2e long-units
+	@$(RUN) --level all main-e2e tools-e2e other-e2e long-units
 
 test-long-untimed: $(VENV)/development
 	@$(RUN) --level all untimed-units
 
 e2e: $(VENV)/development       ## all end-to-end tests, with real processes, real clients and killed nodes
-	@$(RUN) promises e2e slow-e2e
+	@$(RUN) promises main-e2e tools-e2e other-e2e
 
 console: $(VENV)/development   ## lint the console's page and test it in Chromium (needs Node.js, chromium); PICTURE=1 renews docs/console.png
 	$(BIOME) ci

@@ -59,9 +59,21 @@ _UNTIMED_UNITS = _in(
     """broker/coordinator broker/log broker/maintenance cluster/metadata cluster/wire
     controller/raft/test_damaged_files.py controller/raft/test_storm.py controller/raft/test_voter_changes.py""",
 )
-_SLOW_E2E = _in(
+#: The rows of the guarantees, every stored format, and the code that no simulation runs: sockets, TLS, threads, HTTP.
+_MAIN_E2E = _in(
     "e2e",
-    """test_verdicts_for_services.py test_mirror_stories.py test_busy_backup.py test_moves_beside_others.py""",
+    """test_slow_nodes.py test_upgrade.py test_every_file.py test_certificate_renewal.py test_shared_quota.py
+    test_several_brokers.py::test_a_dead_or_unmounted_disk_stops_only_its_own_roles_until_it_is_back_or_replaced
+    test_store_and_backup.py::test_a_restore_names_missing_records
+    test_failover.py::test_a_paused_leader_acknowledges_nothing_and_truncates_its_divergent_log
+    test_format1.py test_format2.py test_format3.py test_format4.py test_format5.py test_format6.py test_format7.py
+    test_format8.py test_second_start.py test_client_applications.py test_rest_proxy.py test_logins.py test_acls.py
+    test_first_pages.py test_harness.py""",
+)
+_TOOLS_E2E = _in(
+    "e2e",
+    """test_verdicts_for_services.py test_lost_records.py test_mirror.py test_mirror_stories.py test_migrating_page.py
+    test_backup.py test_busy_backup.py test_replay.py test_undo.py test_operations_page.py""",
 )
 #: Each foreign client writes, reads and joins a group; Kafka Streams runs; the responses are compared with Kafka's.
 _EACH_CLIENT = _in(
@@ -97,8 +109,9 @@ PIECES = (
     # These mix many workloads, and seed 23 also checks that a run is deterministic.
     Piece("mixed-seeds", GATE, "make sim SEED=14 COUNT=10 DURATION=15 JOBS=2", lane=BACKGROUND),
     Piece("long-units", GATE, _ON_ALL_CORES, ("tests/unit",), packages=("prometheus",)),
-    Piece("slow-e2e", ALL, _BY_FILE, _SLOW_E2E, packages=("postgresql",)),
-    Piece("e2e", GATE, _BY_FILE, ("tests/e2e",), packages=("iptables", "prometheus")),
+    Piece("main-e2e", GATE, _BY_FILE, _MAIN_E2E),
+    Piece("tools-e2e", ALL, _BY_FILE, _TOOLS_E2E, packages=("postgresql",)),
+    Piece("other-e2e", ALL, _BY_FILE, ("tests/e2e",), packages=("iptables", "prometheus")),
     Piece("console", GATE, "make console", ("tests/console",), packages=("chromium",)),
     Piece("chaos-smoke", GATE, tests=("tests/chaos",), mark="smoke", **_CHAOS),
     Piece("chaos", ALL, tests=("tests/chaos",), **_CHAOS),
