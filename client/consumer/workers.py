@@ -55,7 +55,7 @@ def calling_thread() -> Caller:
 
 
 class Worker:
-    """Whoever has asked for records. This class stands for a caller of which nothing more is known."""
+    """The task or thread that has asked for records. This class stands for a caller of which nothing more is known."""
 
     def __init__(self, asker: Caller) -> None:
         self._asker = asker

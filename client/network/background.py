@@ -118,7 +118,7 @@ class Background:
         return job
 
     def own(self, task: "asyncio.Task[Any]") -> "asyncio.Task[Any]":
-        """End `task` with the client. Whoever awaits it must handle its cancellation and its exception."""
+        """End `task` with the client. A caller that awaits it must handle its cancellation and its exception."""
         self._tasks[task] = None
         task.add_done_callback(self._tasks.pop)
         return task
