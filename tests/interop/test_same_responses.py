@@ -47,7 +47,6 @@ KNOWN_DIFFERENCES = {
     r"streams_groups: the first member finds .*/status_detail": "the missing topics are sorted",
     r"streams_groups: not ready .*/partitions": "partition counts are shown for internal topics not yet created",
     r"classic_groups: listed: empty ": "a group whose first member was refused is not kept",
-    r"offsets_in_transactions: .*read while open .*/committed_offset": "librdkafka resets at -1 beside the error",
     r"/configs/errors.deadletterqueue": "Kafka has dead-letter topics from 4.4",
     r"/configs/(remote.copy.lag|max.decompressed|streams.assignor.name|streams.rack)": "Kafka has these keys from 4.4",
     r"/configs/blumfeld.share.retry": "Kafka has no retry delay",
