@@ -18,7 +18,7 @@ class Lease:
         self._tick_due_ms: int | None = None
         #: While the lease is in doubt: from when on a heartbeat that is sent can confirm it.
         self._doubted_until_ms: int | None = None
-        #: The brokers whose ports are closed, and which therefore lead nothing.
+        #: The brokers that are known to be dead, and which therefore lead nothing.
         self.dead_brokers: frozenset[int] = frozenset()
 
     def is_in_doubt(self, now_ms: int) -> bool:

@@ -35,6 +35,14 @@ class _Broker:
     is_down: bool | None = None
     #: When the first of the calls began that have all failed while the broker was unfenced.
     failing_since_ms: int | None = None
+    #: When the broker closed its stream, unless it has responded since.
+    hung_up_ms: int | None = None
+
+    @property
+    def is_dead(self) -> bool:
+        """Whether its port is closed, or it has hung up and is silent since, like a killed container."""
+        is_silent_since = self.is_down is False and self.hung_up_ms is not None and self.asked_ms >= self.hung_up_ms
+        return self.is_down or is_silent_since
 
 
 class _Reading(NamedTuple):
@@ -81,7 +89,8 @@ class PeerTable:
             for row in self._brokers.values():
                 # The broker may have started during the stall.
                 row.is_down = row.is_down and row.asked_ms > self._tick_due_ms
-        self.lease.dead_brokers = frozenset(each for each, row in self._brokers.items() if row.is_down)
+                row.hung_up_ms = None if row.hung_up_ms is None else now_ms
+        self.lease.dead_brokers = frozenset(each for each, row in self._brokers.items() if row.is_dead)
         if self.are_controllers_silent:
             self._silent_ms = now_ms
             # From now on the followers show whether this broker still leads: see `broker.replication.isolation`.
@@ -144,6 +153,12 @@ class PeerTable:
             elif row.failing_since_ms is None:
                 row.failing_since_ms = asked_ms
 
+    def on_stream_closed(self, broker_id: int) -> None:
+        """A follower's stream has ended. After a silence that is no evidence, as either side may have timed out."""
+        row, now_ms = self._brokers.get(broker_id), self.clock.now_ms()
+        if row is not None and now_ms - row.heard_ms < self.timeouts.silence_ms - ATTEMPT_MS:
+            row.hung_up_ms = now_ms
+
     def is_prompt(self, asked_ms: int) -> bool:
         """Return False if this process was stalled during a call, which may have failed or aged for that reason."""
         return self.clock.now_ms() - asked_ms <= ATTEMPT_MS + TICK_MS
@@ -163,12 +178,12 @@ class PeerTable:
         )
 
     def is_current(self, *, unless_down: bool) -> bool:
-        """Return whether each unfenced broker's last call showed no newer metadata, or else a closed port."""
+        """Return whether each unfenced broker's last call showed no newer metadata, or else its death."""
         offset = self.image().offset
         return all(
             row.metadata_offset is not None and row.metadata_offset <= offset
             if row.is_down is None
-            else row.is_down and unless_down
+            else row.is_dead and unless_down
             for row in map(self._row, self.unfenced())
         )
 

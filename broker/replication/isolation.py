@@ -2,8 +2,8 @@
 
 A broker learns of an election from the controllers, or when its followers unsubscribe. Once it hears from neither, it
 is either cut off and already replaced, or the only survivor, and it cannot tell which. It therefore keeps serving reads
-of these partitions, but acknowledges no write that its successor would lack. Only closed ports tell: if all possible
-successors are dead, the broker takes writes with acks=1 and acks=0.
+of these partitions, but acknowledges no write that its successor would lack. Only closed ports and closed streams
+tell: if all possible successors are dead, the broker takes writes with acks=1 and acks=0.
 
 Silent controllers alone prove nothing: if each other broker is down or has no newer metadata, clients have no better
 broker to go to.

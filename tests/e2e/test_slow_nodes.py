@@ -213,14 +213,21 @@ def a_killed_container(nodes, rng, tls):
     cluster.assert_leaders_stayed(dead=victim)
 
 
-def the_last_node_alive(nodes, rng, tls):
-    cluster, survivor = SlowCluster(nodes, 4, tls=tls), rng.choice(IDS)
+def the_last_node_alive(nodes, rng, tls, way="addresses"):
+    """The others are processes, whose ports then refuse, or containers, whose addresses are silent."""
+    cluster, survivor = SlowCluster(nodes, 6, way, tls=tls), rng.choice(IDS)
     for n in set(IDS) - {survivor}:
+        cluster.links.silent_ports.update(cluster.ports(n))
         nodes.kill(n)
+    time.sleep(0.5)
     with paused(list(cluster.pids(survivor).values())):
-        time.sleep(rng.choice((0, 5)))
+        time.sleep(rng.choice((0, 7)))
     wait_for(lambda: cluster.logged("reaches neither the controllers") or None, "isolation", 60)
     wait_for(lambda: cluster.write(survivor, survivor - 1, acks=1), "write with acks=1")
+
+
+def the_last_container_alive(nodes, rng, tls):
+    the_last_node_alive(nodes, rng, tls, "handshakes")
 
 
 CASES = (
@@ -232,6 +239,7 @@ CASES = (
     handshakes_above_the_lease,
     a_killed_container,
     the_last_node_alive,
+    the_last_container_alive,
 )
 
 

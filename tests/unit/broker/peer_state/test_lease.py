@@ -117,6 +117,38 @@ def test_the_last_node_alive_goes_on_with_acks_1(tmp_path):
         leader.partition.leading().append(records("c"), ACKS_ALL, WALL_MS)
 
 
+@pytest.mark.parametrize(
+    ("events", "is_served"),
+    [
+        ("respond close fail", True),
+        ("respond close fail stall fail", True),
+        ("respond close fail stall", False),
+        ("respond close respond fail", False),
+        ("respond wait close fail", False),
+        ("respond stall close fail", False),
+        ("respond fail", False),
+    ],
+)
+def test_silent_followers_are_dead_only_if_they_closed_their_streams_within_the_lease(tmp_path, events, is_served):
+    leader = PausedLeader(tmp_path, 0)
+    peers, clock = leader.peers, leader.clock
+    actions = {
+        "respond": lambda broker: peers.on_response(broker, clock.now_ms(), WALL_MS, 10),
+        "close": lambda broker: peers.on_stream_closed(broker.broker_id),
+        "fail": lambda broker: peers.on_failure(broker, clock.now_ms(), is_port_closed=False),
+        "wait": lambda _: leader.run(LEASE_MS // 2),
+        "stall": lambda _: clock.advance(LEASE_MS),
+    }
+    for event in events.split():
+        for broker in peers.unfenced():
+            actions[event](broker)
+        leader.run(TICK_MS)
+    leader.run(2 * LEASE_MS + ELECTION_MS)
+    outcome = leader.produce()
+    leader.run(LEASE_MS)
+    assert (outcome() == ErrorCode.NONE) == is_served
+
+
 def test_a_write_waits_while_the_preferred_replica_is_about_to_take_over(tmp_path):
     leader = PausedLeader(tmp_path, 0, replace(image(1, 4), replicas=(2, 1, 3), isr=(1, 3)))
     leadership, now_ms = leader.partition.leading(), leader.clock.now_ms()
