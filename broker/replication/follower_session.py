@@ -3,9 +3,9 @@
 A state machine without I/O on the stream: frames in, frames out. It truncates where the leader reports divergence,
 appends the pushed batches, and acknowledges each partition that grew.
 
-A move deletes the old replicas, which may be the only ones with the records on disk. A target replica therefore syncs
-its copy before it reports that it has caught up. It is not subscribed meanwhile, so that it holds no part of the
-stream's window. Differs from Kafka, where a power cut just after a move can lose records of any age.
+A replica that has missed committed records syncs them before it reports that it has caught up: once it is in the ISR, a
+move may delete the only replicas with those records on disk. It is not subscribed meanwhile, so that it holds no part
+of the stream's window. Differs from Kafka, where a power cut just after a move can lose records of any age.
 """
 
 from collections.abc import Callable
@@ -97,7 +97,7 @@ class FollowerSession:
         self._echo = 0
         #: Partitions with group commit that have appended records and wait for a sync.
         self._unsynced: dict[int, _Subscription] = {}
-        #: The target replicas of moves that subscribe after a sync.
+        #: The replicas that have caught up, and subscribe again after a sync.
         self._unsynced_copies: dict[TopicIdPartition, Partition] = {}
 
     def follow(self, partition: Partition) -> None:
@@ -109,8 +109,7 @@ class FollowerSession:
         if existing is not None and existing.leader_epoch == role.leader_epoch:
             return
         self.unfollow(partition.key)
-        log = partition.log
-        if partition.is_awaited_by_move and log.durable_end_offset < log.log_end_offset and not self._is_disk_full:
+        if partition.has_unsynced_missed_records and not self._is_disk_full:
             self._unsynced_copies[partition.key] = partition
             self._wake()
         else:
@@ -180,6 +179,7 @@ class FollowerSession:
 
     def _append(self, subscription: _Subscription, batches: memoryview, high_watermark: int, log_start: int) -> None:
         partition = subscription.partition
+        is_catching_up = partition.log.log_end_offset < high_watermark and not partition.has_caught_up
         try:
             if self._is_disk_full and len(batches) and not partition.may_follow_on_full_disk(len(batches)):
                 partition.append_from_leader(batches[:0], high_watermark, log_start)
@@ -198,8 +198,10 @@ class FollowerSession:
             return
         if not len(batches):
             return
-        if partition.is_awaited_by_move and not partition.is_copied and partition.log.log_end_offset >= high_watermark:
-            partition.is_copied = True
+        if is_catching_up:
+            partition.missed_end_offset = partition.log.log_end_offset
+        if is_catching_up and partition.missed_end_offset >= high_watermark:
+            partition.has_caught_up = True
             self.unfollow(partition.key)
             self.follow(partition)
         else:

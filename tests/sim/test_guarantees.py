@@ -167,7 +167,8 @@ def test_a_power_cut_after_a_move_loses_no_record_that_was_on_a_disk(before, aft
 
 
 @pytest.mark.parametrize("absence", ["before the move", "during its sync"])
-def test_a_power_cut_after_a_move_loses_no_record_that_its_target_had_missed(absence, monkeypatch):
+@pytest.mark.parametrize("is_in_sync_first", [False, True])
+def test_a_power_cut_after_a_move_loses_no_record_that_its_target_had_missed(absence, is_in_sync_first, monkeypatch):
     monkeypatch.setattr(disk, "POWER_CUT_EFFECTS", disk.POWER_CUT_EFFECTS[:1])
 
     async def story(site):
@@ -194,15 +195,13 @@ def test_a_power_cut_after_a_move_loses_no_record_that_its_target_had_missed(abs
             for _ in range(19):
                 await producer.send_and_wait("t", b"missed")
         site.sync(1)
-        await site.admin.alter_partition_reassignments({T0: (2,)})
+        if not is_in_sync_first:
+            await site.admin.alter_partition_reassignments({T0: (2,)})
         assert state().isr == (1,)
-        # A replica that catches up before its metadata shows the move is not synced.
-        to_leader = "node-2", site.image.brokers[1].node_endpoint
-        site.world.network.hide(*to_leader)
         for link in links:
             site.world.network.heal(*link)
-        await site.until(lambda: replica().is_awaited_by_move)
-        site.world.network.reveal(*to_leader)
+        await site.until(lambda: 2 in state().isr)
+        await site.admin.alter_partition_reassignments({T0: (2,)})
         await site.until(lambda: state().replicas == (2,))
         await site.down(dict.fromkeys(NODES, "power"))
         site.up(*NODES)

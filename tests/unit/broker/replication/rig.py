@@ -134,6 +134,8 @@ class Stream:
 
     def to_leader(self) -> bool:
         """Deliver one frame from the follower. Return whether there was a frame."""
+        if not self.follower.config.group_commit:
+            self.follower_session.on_synced(self.follower_session.take_unsynced())
         frame = self.follower_session.next_frame()
         if frame is None:
             return False
