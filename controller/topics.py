@@ -13,6 +13,7 @@ from itertools import product
 
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import ZERO_UUID, Uuid
+from cluster.metadata.balancing import DRAINED_BROKERS, listed_brokers
 from cluster.metadata.commands import (
     Assignment,
     CreatePartitions,
@@ -31,7 +32,7 @@ from cluster.metadata.records import (
     ResourceType,
     TopicRecord,
 )
-from cluster.metadata.releases import V0_6
+from cluster.metadata.releases import V0_6, V0_10
 from cluster.metadata.request_limits import PARTITIONS_MAX, TOPICS_MAX
 from cluster.metadata.results import (
     CreatedTopic,
@@ -221,7 +222,7 @@ def _extend_topic(context: Context, topic: NewPartitions, seed: bytes) -> list[C
         replicas = list(topic.assignments)
         rule = "replicas assigned by the client"
     else:
-        replicas = place(_candidates(context), added, replication_factor, seed)
+        replicas = place(_candidates(context, replication_factor), added, replication_factor, seed)
         rule = "replicas spread over racks and brokers"
     epoch = context.image.removed_topics.get(topic.name, 0)
     records = []
@@ -258,7 +259,7 @@ def _place_replicas(context: Context, topic: NewTopic, topic_id: Uuid) -> list[t
             ErrorCode.INVALID_REPLICATION_FACTOR,
             f"Replication factor must be larger than 0 and at most {REPLICAS_MAX}, or -1 for the default.",
         )
-    return place(_candidates(context), count, factor, topic_id)
+    return place(_candidates(context, factor), count, factor, topic_id)
 
 
 def _manual_replicas(assignments: tuple[Assignment, ...]) -> list[tuple[int, ...]]:
@@ -305,12 +306,16 @@ def _partition_record(
     )
 
 
-def _candidates(context: Context) -> list[Candidate]:
+def _candidates(context: Context, replication_factor: int) -> list[Candidate]:
+    """Return the registered brokers, but the drained ones only if too few others are active."""
     knows_machines = context.stamp.rules >= V0_6.rules
-    return [
+    registered = [
         Candidate(broker_id, broker.rack, broker.active, broker.machine if knows_machines else None)
         for broker_id, broker in sorted(context.image.brokers.items())
     ]
+    drained = listed_brokers(context.image, DRAINED_BROKERS) if context.stamp.rules >= V0_10.rules else ()
+    others = [each for each in registered if each.broker_id not in drained]
+    return others if sum(each.active for each in others) >= replication_factor else registered
 
 
 def _find(image: MetadataImage, reference: TopicReference) -> TopicImage:

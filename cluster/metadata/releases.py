@@ -43,6 +43,7 @@ V0_8: Final = Release("0.8.0", level=14, rules=12)
 #: Brokers set deleted segments aside, and exchange what clients have erased. The rules stay, so a cluster can go back.
 V0_9: Final = Release("0.9.0", level=15, rules=12)
 #: A broker registers its setup: no partition waits for an ephemeral directory, and defaults follow the brokers' files.
+#: New partitions avoid drained brokers, and a committed offset has its topic's id.
 V0_10: Final = Release("0.10.0", level=16, rules=13)
 
 #: In ascending order of both numbers.

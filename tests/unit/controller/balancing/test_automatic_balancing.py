@@ -13,12 +13,14 @@ from cluster.metadata.commands import (
     ConfigChange,
     ConfigChanges,
     ConfigOperation,
+    CreateTopics,
     IncrementalAlterConfigs,
+    NewTopic,
     PartitionReassignment,
     UnregisterBroker,
 )
 from cluster.metadata.records import ResourceType
-from cluster.metadata.releases import CURRENT, V0_3
+from cluster.metadata.releases import CURRENT, V0_3, V0_9
 from controller.balancing.move_policy import BrokerTimes, next_step
 from tests.unit.controller.world import World, registration
 
@@ -30,9 +32,9 @@ ROTATIONS = ((1, 2, 3), (2, 3, 1), (3, 1, 2))
 class Cluster(World):
     """Brokers 1 to 3 and a topic t, with automatic balancing at its default settings."""
 
-    def __init__(self, *replicas, racks=None, rules=CURRENT.rules, **configs):
+    def __init__(self, *replicas, racks=None, rules=CURRENT.rules, level=V0_3.level, **configs):
         self.times, self.now_ms = None, 0
-        super().__init__(level=V0_3.level, rules=rules)
+        super().__init__(level=level, rules=rules)
         self.start(1, 2, 3, racks=racks)
         self.create("t", *(replicas or ROTATIONS * 4), **configs)
         self.configure(ENABLE, "true")
@@ -167,6 +169,24 @@ def test_a_drained_broker_gets_nothing_until_it_is_unregistered():
     assert cluster.finish(REPLACE_MS) == {1: 12, 2: 12, 3: 12}
     cluster.do(UnregisterBroker(broker_id=4))
     assert not listed_brokers(cluster.image, DRAINED_BROKERS)
+
+
+@pytest.mark.parametrize(
+    ("rules", "factor", "fenced", "is_used"),
+    [
+        (CURRENT.rules, 2, (), False),
+        (CURRENT.rules, 3, (), True),
+        (CURRENT.rules, 2, (1,), True),
+        (V0_9.rules, 2, (), True),
+    ],
+)
+def test_a_new_topic_uses_a_drained_broker_only_if_too_few_others_are_active(rules, factor, fenced, is_used):
+    cluster = Cluster(rules=rules, level=CURRENT.level)
+    cluster.configure(DRAINED_BROKERS, "3")
+    for broker in fenced:
+        cluster.fence(broker)
+    cluster.do(CreateTopics(topics=(NewTopic(name="new", partitions=6, replication_factor=factor),)))
+    assert any(3 in each.replicas for each in cluster.image.topic("new").partitions) == is_used
 
 
 def test_moves_to_a_broker_that_is_short_of_space_are_cancelled_and_do_not_start_again():
