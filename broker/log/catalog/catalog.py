@@ -46,6 +46,8 @@ class Catalog:
         self.on_failure: Callable[[OSError], None] = lambda error: None
         #: Returns for how long brokers have run on this log directory. It stands still until `run_by`.
         self.running_ms: Callable[[], int] = lambda: stored.running_ms
+        #: See `Contents`. It is written with the next edit.
+        self.scrubbed_until_ms = stored.running_ms if stored.scrubbed_until_ms is None else stored.scrubbed_until_ms
 
     def run_by(self, now_ms: Callable[[], int]) -> None:
         """Let the running time advance with a monotonic clock."""
@@ -146,7 +148,7 @@ class Catalog:
         self._waiting, self._changed, self._directories = [], {}, {}
         if is_needed:
             sequence = (self.stored, *self._attempted)[-1].sequence + 1
-            new = Contents(sequence, dict(self._logs), self._clean_epoch, self.running_ms())
+            new = Contents(sequence, dict(self._logs), self._clean_epoch, self.running_ms(), self.scrubbed_until_ms)
             self._attempted = [*(each for each in self._attempted if each.logs != new.logs), new]
             try:
                 for directory in directories:

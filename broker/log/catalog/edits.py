@@ -2,9 +2,9 @@
 
 The first edit leads from an empty catalog to a whole one. Each later edit has the next sequence number, the logs that
 have changed, and of their segments only those that have changed. A log's row may be followed by a row with its sync
-state, and by a row with its arrivals and its final start if those have changed. One row has the running time.
-Each of these is one string, which a release without that row takes for the removal of an unknown log. So does this
-release with the arrivals of 0.8.0, which were wall times.
+state, and by a row with its arrivals and its final start if those have changed. One row has the running time, and one
+the scrubber's progress. Each of these is one string, which a release without that row takes for the removal of an
+unknown log. So does this release with the arrivals of 0.8.0, which were wall times.
 """
 
 import json
@@ -44,6 +44,8 @@ class Contents(NamedTuple):
     clean_epoch: int | None = None
     #: For how long brokers had run on this log directory.
     running_ms: int = 0
+    #: The running time up to which the scrubber had read all files that were due. None before 0.10.0.
+    scrubbed_until_ms: int | None = None
 
 
 NOTHING: Final = Contents(0, {})
@@ -67,6 +69,7 @@ def render_edit(old: Contents, new: Contents, changed: Iterable[str]) -> bytes:
     """Return the line that turns `old` into `new`, which differ at most in the logs `changed`."""
     rows: list[object] = [_VERSION, new.sequence, new.clean_epoch]
     rows += [[f"@{new.running_ms}"]] if new.running_ms != old.running_ms else []
+    rows += [[f"~{new.scrubbed_until_ms}"]] if new.scrubbed_until_ms != old.scrubbed_until_ms else []
     rows += [row for name in changed for row in _rows(name, old.logs.get(name), new.logs.get(name))]
     parts = (rows[at : at + _LOGS_PER_CALL] for at in range(0, len(rows), _LOGS_PER_CALL))
     text = ",".join(json.dumps(part, separators=(",", ":"))[1:-1] for part in parts)
@@ -82,7 +85,7 @@ def parse(content: bytes) -> tuple[Contents, int]:
     if not bodies:
         raise ValueError("the first edit is corrupt")
     logs: dict[str, LogEntry] = {}
-    contents, running_ms = NOTHING, 0
+    contents, running_ms, scrubbed_until_ms = NOTHING, 0, None
     for body in bodies:
         if body is None:
             raise ValueError("an edit before the last is corrupt")
@@ -101,9 +104,11 @@ def parse(content: bytes) -> tuple[Contents, int]:
                 logs[directory] = logs[directory]._replace(arrivals=arrivals, final_start=FinalStart(*final_start))
             elif name.startswith("@"):
                 running_ms = int(name[1:])
+            elif name.startswith("~"):
+                scrubbed_until_ms = int(name[1:])
             else:
                 logs.pop(name, None)
-        contents = Contents(sequence, logs, clean_epoch, running_ms)
+        contents = Contents(sequence, logs, clean_epoch, running_ms, scrubbed_until_ms)
     return contents, sum(len(line) + 1 for line in lines[: len(bodies)])
 
 

@@ -18,7 +18,7 @@ from broker.log.storage.scan import FileMissing, LogCorrupt
 from broker.log.storage.segment import Segment
 from broker.log.storage.segment_indexes import INDEX_SIZE_MAX
 from broker.maintenance.pacing import Pacer
-from broker.maintenance.repair.scrub_schedule import PAUSE_MS_MAX, ScrubWindow
+from broker.maintenance.repair.scrub_schedule import ScrubWindow, next_window
 from broker.maintenance.step_runner import LogChanged, StepRunner
 from broker.replication.cached_reads import when_cached
 from broker.replication.flusher import Flusher
@@ -60,16 +60,16 @@ class Scrubber:
         return self._properties.integer("blumfeld.log.scrub.bytes.per.second")
 
     async def run(self) -> None:
-        origin_ms = self._logs.catalog.running_ms() - self._clock.now_ms()
-        # The previous process may have ended in its pause.
-        start_ms = origin_ms + self._clock.now_ms() - PAUSE_MS_MAX
+        catalog = self._logs.catalog
+        origin_ms = catalog.running_ms() - self._clock.now_ms()
         while True:
             period_ms = self._properties.integer("blumfeld.log.scrub.backoff.ms")
-            await self._clock.sleep_ms(min(period_ms, PAUSE_MS_MAX))
-            window = ScrubWindow(start_ms, origin_ms + self._clock.now_ms() + 1, period_ms)
-            start_ms = window.end_ms
+            running_ms = origin_ms + self._clock.now_ms()
+            window = next_window(catalog.scrubbed_until_ms, running_ms, period_ms)
+            await self._clock.sleep_ms(max(window.end_ms - running_ms, 0))
             if self._bytes_per_second:
                 await self._scrub_due(window)
+            catalog.scrubbed_until_ms = window.end_ms
 
     async def _scrub_due(self, window: ScrubWindow) -> None:
         pacer = Pacer(self._clock)

@@ -4,9 +4,12 @@ import asyncio
 from collections import Counter
 from itertools import accumulate, pairwise
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from broker.log.catalog.catalog import Catalog
+from broker.log.catalog.edits import parse, render_whole
 from broker.maintenance.repair.scrub_schedule import PAUSE_MS_MAX, ScrubWindow
 from broker.maintenance.repair.scrubber import Scrubber
 from cluster.config.properties import BrokerProperties
@@ -45,5 +48,27 @@ def test_a_scrubber_that_is_restarted_every_few_minutes_reads_all_bytes_about_on
             task.cancel()
             verified_bytes += scrubber.verified_bytes
         assert house.partition.log.size_bytes <= verified_bytes < 1.5 * house.partition.log.size_bytes
+
+    run(main, limit_s=7200)
+
+
+@pytest.mark.parametrize("period_ms", [10 * PAUSE_MS_MAX, HOUR_MS])
+def test_files_that_were_due_before_a_restart_are_read_after_it(tmp_path, period_ms):
+    async def main():
+        house = House(tmp_path)
+        house.fill()
+        for rate, duration_ms in ((1, period_ms), (2**30, 2 * PAUSE_MS_MAX)):
+            settings = {"backoff.ms": period_ms, "bytes.per.second": rate}
+            properties = BrokerProperties.of({f"blumfeld.log.scrub.{key}": str(n) for key, n in settings.items()})
+            scrubber = Scrubber(
+                logs=house.logs, clock=LoopClock(), properties=properties, flusher=house.flusher, on_storage_error=print
+            )
+            task = asyncio.ensure_future(scrubber.run())
+            await asyncio.sleep(duration_ms / 1000)
+            task.cancel()
+            await house.logs.catalog.commit().wait()
+            stored, _ = parse(render_whole(house.logs.catalog.stored))
+            house.logs.catalog.scrubbed_until_ms = Catalog(house.logs.disk, stored, {}).scrubbed_until_ms
+        assert scrubber.verified_bytes >= house.partition.log.size_bytes
 
     run(main, limit_s=7200)
