@@ -119,8 +119,14 @@ def decode_versioned(cls: type[DataT], buffer: Buffer, *, newer: bool = False) -
     """
     version = peek_version(buffer)
     if newer:
-        return _read_prefix(cls, min(version, cls.versions[-1]), buffer)
+        return _read_prefix(cls, min(version, cls.versions[-1]), buffer)[0]
     return decode_message(cls, version, buffer, 2)
+
+
+def split_versioned(cls: type[DataT], buffer: Buffer) -> tuple[DataT, bytes]:
+    """Decode the output of `encode_versioned`, and also return the bytes that follow. Raises DecodeError."""
+    message, end = _read_prefix(cls, peek_version(buffer), buffer)
+    return message, bytes(buffer[end:])
 
 
 def peek_version(buffer: Buffer) -> int:
@@ -130,9 +136,9 @@ def peek_version(buffer: Buffer) -> int:
     return int.from_bytes(buffer[:2], "big", signed=True)
 
 
-def _read_prefix(cls: type[DataT], version: int, buffer: Buffer) -> DataT:
-    """Decode the message after the version prefix, ignoring trailing bytes. Raises DecodeError."""
+def _read_prefix(cls: type[DataT], version: int, buffer: Buffer) -> tuple[DataT, int]:
+    """Decode the message after the version prefix, and return it with its end. Raises DecodeError."""
     message, end = read_message(cls, version, buffer, 2)
     if end > len(buffer):
         raise DecodeError(f"{cls.__name__} v{version}", "", len(buffer), "truncated")
-    return message
+    return message, end

@@ -22,6 +22,7 @@ from broker.coordinator.open_transactions import Producer
 from broker.coordinator.shard import EVENT_WORK
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import ZERO_UUID, Uuid
+from cluster.metadata.releases import V0_10
 from cluster.tasks.steps import Budget
 from cluster.wire.codec import decode_versioned
 from cluster.wire.messages.internal_records import (
@@ -95,12 +96,12 @@ class OffsetRequests:
         expire_ms = NONE if request.retention_time_ms < 0 else now.wall_ms + request.retention_time_ms
         for topic in request.topics:
             name = self._name_of(topic.topic_id) if by_id else topic.name
-            results = []
+            topic_id, results = self._id_to_store(name), []
             for partition in topic.partitions:
                 code = ErrorCode.UNKNOWN_TOPIC_ID
                 if name is not None:
                     committed_ms = now.wall_ms if partition.commit_timestamp < 0 else partition.commit_timestamp
-                    committed = _committed_offset(partition, committed_ms, expire_ms)
+                    committed = _committed_offset(partition, committed_ms, expire_ms, topic_id)
                     code = self._add_commit(
                         commits, OffsetRef(request.group_id, name, partition.partition_index), committed
                     )
@@ -137,12 +138,12 @@ class OffsetRequests:
         topics = []
         for topic in request.topics:
             name = self._name_of(topic.topic_id) if by_id else topic.name
-            results = []
+            topic_id, results = self._id_to_store(name), []
             for partition in topic.partitions:
                 code = ErrorCode.UNKNOWN_TOPIC_ID
                 if name is not None:
                     ref = OffsetRef(request.group_id, name, partition.partition_index)
-                    code = self._add_commit(commits, ref, _committed_offset(partition, now.wall_ms, NONE))
+                    code = self._add_commit(commits, ref, _committed_offset(partition, now.wall_ms, NONE, topic_id))
                 results.append(
                     TxnOffsetCommitResponsePartition(partition_index=partition.partition_index, error_code=code)
                 )
@@ -210,6 +211,10 @@ class OffsetRequests:
     def _name_of(self, topic_id: Uuid) -> str | None:
         topic = self._context.image.topics.get(topic_id)
         return None if topic is None else topic.name
+
+    def _id_to_store(self, name: str | None) -> Uuid | None:
+        image = self._context.image
+        return image.topic_ids.get(name) if name is not None and image.supports(V0_10.level) else None
 
     def _check_metadata(self, metadata: str) -> ErrorCode:
         """Check the length of an offset's metadata. Kafka's setting says bytes, but Kafka counts UTF-16 code units."""
@@ -282,7 +287,8 @@ class OffsetRequests:
                 error_code=ErrorCode.UNSTABLE_OFFSET_COMMIT,
             )
         found = self._offsets.get(ref)
-        if found is None:
+        # The offsets of a deleted topic remain while the partition accepts no writes.
+        if found is None or found.topic_id not in (None, self._context.image.topic_ids.get(ref.topic)):
             return OffsetFetchResponsePartitions(partition_index=ref.partition, committed_offset=-1)
         return OffsetFetchResponsePartitions(
             partition_index=ref.partition,
@@ -323,6 +329,9 @@ class OffsetRequests:
     def delete_for_topics(self, names: Iterable[str]) -> Iterator[Effects]:
         for name in filter(self._offsets.may_have_topic, names):
             yield from self._remove_offsets(list(self._offsets.refs_of_topic(name)))
+
+    def delete_for_deleted_topics(self) -> Iterator[Effects]:
+        return self._remove_offsets(self._offsets.refs_of_deleted_topics(self._context.image.topic_ids))
 
     @property
     def is_expiring(self) -> bool:
@@ -402,7 +411,10 @@ def _any_partition_exists(topics: Iterable[OffsetCommitResponseTopic | TxnOffset
 
 
 def _committed_offset(
-    partition: OffsetCommitRequestPartition | TxnOffsetCommitRequestPartition, committed_ms: int, expire_ms: int
+    partition: OffsetCommitRequestPartition | TxnOffsetCommitRequestPartition,
+    committed_ms: int,
+    expire_ms: int,
+    topic_id: Uuid | None,
 ) -> CommittedOffset:
     return CommittedOffset(
         partition.committed_offset,
@@ -410,4 +422,5 @@ def _committed_offset(
         partition.committed_metadata or "",
         committed_ms,
         expire_ms,
+        topic_id,
     )

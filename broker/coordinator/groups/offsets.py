@@ -3,6 +3,9 @@
 The store holds offsets by group, topic and partition, and the pending offsets of open transactions. The group decides
 who may commit, and `offset_requests` builds the responses. Source: KIP-211 (expiration), KIP-320 (leader epochs),
 KIP-447 (transactions); Kafka's record formats.
+
+Differs from Kafka, which stores the topic id in version 4 of a commit: here the id follows the value of version 3, so
+that lag monitors without version 4 can read the topic.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -11,7 +14,8 @@ from typing import Final, NamedTuple
 
 from broker.coordinator.effects import Record
 from broker.coordinator.open_transactions import OpenTransactions, Producer
-from cluster.wire.codec import decode_versioned, encode_versioned
+from cluster.ids import ZERO_UUID, Uuid
+from cluster.wire.codec import encode_versioned, split_versioned
 from cluster.wire.messages.internal_records import OffsetCommitKey, OffsetCommitValue
 
 _KEY_VERSION: Final = 1
@@ -32,6 +36,12 @@ class CommittedOffset(NamedTuple):
     commit_ms: int
     #: A fixed expiration time, which old clients may request. With NONE the configured retention applies.
     expire_ms: int = NONE
+    #: Tells the topic from a later one with its name. None if the cluster had a broker before 0.10.0.
+    topic_id: Uuid | None = None
+
+    def belongs_to(self, topic_id: Uuid | None) -> bool:
+        """`topic_id` is that of the present topic with the offset's topic name, if any."""
+        return topic_id is not None and self.topic_id in (topic_id, None)
 
 
 class OffsetRef(NamedTuple):
@@ -51,7 +61,7 @@ def commit_record(ref: OffsetRef, committed: CommittedOffset) -> Record:
         commit_timestamp=committed.commit_ms,
         expire_timestamp=committed.expire_ms,
     )
-    return Record(_key(ref), encode_versioned(value, version))
+    return Record(_key(ref), encode_versioned(value, version) + (committed.topic_id or b""))
 
 
 def offset_tombstone(ref: OffsetRef) -> Record:
@@ -64,9 +74,14 @@ def _key(ref: OffsetRef) -> bytes:
 
 def parse_commit(value: bytes) -> CommittedOffset:
     """Parse the value of a commit record of any version. Raises DecodeError."""
-    decoded = decode_versioned(OffsetCommitValue, value)
+    decoded, rest = split_versioned(OffsetCommitValue, value)
     return CommittedOffset(
-        decoded.offset, decoded.leader_epoch, decoded.metadata, decoded.commit_timestamp, decoded.expire_timestamp
+        decoded.offset,
+        decoded.leader_epoch,
+        decoded.metadata,
+        decoded.commit_timestamp,
+        decoded.expire_timestamp,
+        Uuid(rest) if len(rest) == len(ZERO_UUID) else None,
     )
 
 
@@ -177,9 +192,19 @@ class OffsetStore:
         """Whether the group has committed anything."""
         return group_id in self._groups
 
-    def topics(self) -> Iterator[str]:
-        """Yield the topics that have committed offsets."""
-        yield from self._groups_by_topic
+    def refs_of_deleted_topics(self, topic_ids: Mapping[str, Uuid]) -> list[OffsetRef]:
+        """Return the keys of all offsets, including pending ones, whose topics are not among `topic_ids`."""
+        committed = [
+            OffsetRef(group_id, topic, partition)
+            for group_id, topics in self._groups.items()
+            for topic, partitions in topics.items()
+            for partition, offset in partitions.items()
+            if not offset.belongs_to(topic_ids.get(topic))
+        ]
+        pending = [
+            ref for _, ref, offset in self._pending if offset and not offset.belongs_to(topic_ids.get(ref.topic))
+        ]
+        return list(dict.fromkeys((*committed, *pending)))
 
     def may_have_topic(self, topic: str) -> bool:
         """Return False if `refs_of_topic` certainly yields nothing. This is much quicker."""

@@ -90,10 +90,7 @@ class GroupShard:
         self._next_expiry_check_ms = now.monotonic_ms + self._context.config.offsets_retention_check_interval_ms
         for group in self._groups.all():
             yield self._groups.finish_event(group, group.on_loaded(now))
-        # Delete the offsets of topics that were deleted while this partition had no coordinator.
-        yield from self.offsets.delete_for_topics(
-            [topic for topic in self._groups.offsets.topics() if topic not in self._context.image.topic_ids]
-        )
+        yield from self.offsets.delete_for_deleted_topics()
 
     def unload(self, code: ErrorCode) -> None:
         """Fail all waiting requests. The shard is not used afterwards."""
