@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from itertools import islice
 from typing import Final, NamedTuple, Protocol
 
+from broker.coordinator.share_state.batches import batches_below
 from broker.coordinator.share_state.client import ShareStateClient
 from broker.metadata.cluster_view import Images
 from broker.replication.partition import Partition
@@ -25,7 +26,7 @@ from cluster.config.offset_reset import reset_duration_ms
 from cluster.errors import ErrorCode, KafkaError
 from cluster.seams import Buffer, Clock, Spawner, Timer, WouldBlock
 from cluster.wire.messages.share_fetch import AcquiredRecords
-from cluster.wire.messages.share_state import NO_START_OFFSET, WriteStatePartition
+from cluster.wire.messages.share_state import NO_START_OFFSET, ReadStateResult, WriteStatePartition
 
 log = logging.getLogger(__name__)
 
@@ -166,7 +167,7 @@ class SharePartition:
         settings = self._services.defaults.for_group(self._services.images.image, self.group_id)
         if stored.start_offset > NO_START_OFFSET:
             clock = self._services.clock
-            return DeliveryWindow(
+            window = DeliveryWindow(
                 settings,
                 stored.start_offset,
                 stored.state_batches,
@@ -174,13 +175,37 @@ class SharePartition:
                 now_ms=clock.now_ms(),
                 wall_ms=self._services.expiry_wall_ms(clock.wall_ms()),
             )
-        # Differs from Kafka, which stores the first start offset with the first acknowledgement. After a failover
-        # before that, `latest` would skip records.
-        code = await self._write(DeliveryWindow(settings, self._reset_offset(settings)))
+            end_offset = self._end_of_earlier_epoch(stored.written_epoch)
+            if end_offset is None or window.end_offset <= end_offset:
+                return window
+            code = await self._truncate(stored, end_offset, settings)
+        else:
+            # Differs from Kafka, which stores the first start offset with the first acknowledgement. After a failover
+            # before that, `latest` would skip records.
+            code = await self._write(self._changes_of(DeliveryWindow(settings, self._reset_offset(settings))))
         if code:
             raise KafkaError(_error_for_members(code))
         # Read it back, as an earlier attempt that timed out may have stored another offset.
         return await self._read_window()
+
+    def _end_of_earlier_epoch(self, epoch: int) -> int | None:
+        """Return where an earlier leader epoch ends in this log, or None for any other epoch. Raises KafkaError."""
+        if not 0 <= epoch < self.leader_epoch:
+            return None
+        own_start_offset = self.partition.leading(self.leader_epoch).role.epoch_start_offset
+        end_offset = self.partition.tiers.end_offset_for_epoch(epoch).end_offset
+        return own_start_offset if end_offset < 0 else end_offset
+
+    async def _truncate(self, stored: ReadStateResult, end_offset: int, settings: DeliverySettings) -> ErrorCode:
+        """Store the state without the offsets from `end_offset` on, whose records the log has lost.
+
+        Differs from Kafka, which skips the new records at those offsets.
+        """
+        log.warning("%s: the log was truncated to offset %d, so the group goes back there", self, end_offset)
+        batches = batches_below(stored.state_batches, end_offset)
+        state = self._changes_of(DeliveryWindow(settings, min(stored.start_offset, end_offset), batches))
+        state.state_batches, state.is_truncated = batches, True
+        return await self._write(state)
 
     def _reset_offset(self, settings: DeliverySettings) -> int:
         """Return the offset at which a group starts that has never read this partition. Raises KafkaError."""
@@ -415,7 +440,7 @@ class SharePartition:
     async def _store(self, window: DeliveryWindow) -> None:
         while not self.error and window.version > window.stored_version:
             version = window.version
-            code = await self._write(window)
+            code = await self._write(self._changes_of(window))
             if code is ErrorCode.NONE:
                 window.stored_version = version
                 while self._store_waiters and self._store_waiters[0][0] <= version:
@@ -431,8 +456,8 @@ class SharePartition:
         self._is_storing = False
         self.close_if_unused()
 
-    async def _write(self, window: DeliveryWindow) -> ErrorCode:
-        state = WriteStatePartition(
+    def _changes_of(self, window: DeliveryWindow) -> WriteStatePartition:
+        return WriteStatePartition(
             partition=self.partition.partition,
             state_epoch=self._state_epoch,
             leader_epoch=self.leader_epoch,
@@ -442,6 +467,8 @@ class SharePartition:
             given_up_count=window.given_up_count,
             create_timestamp=self._create_timestamp,
         )
+
+    async def _write(self, state: WriteStatePartition) -> ErrorCode:
         return await self._services.state.write(self.group_id, self.partition.key, state)
 
     def _complete_store_waiters(self, code: ErrorCode) -> None:

@@ -33,6 +33,15 @@ def merge_batches(batches: Iterable[StateBatch], start_offset: int) -> list[Stat
     return merged
 
 
+def batches_below(batches: Iterable[StateBatch], end_offset: int) -> list[StateBatch]:
+    """Return the parts of sorted, disjoint batches that lie below `end_offset`."""
+    kept: list[StateBatch] = []
+    for batch in batches:
+        if batch.first_offset < end_offset:
+            _append(kept, batch.first_offset, min(batch.last_offset, end_offset - 1), batch)
+    return kept
+
+
 def _rank(batch: StateBatch) -> tuple[int, ...]:
     """Return a key that is lower for a batch that is further along."""
     is_available = batch.delivery_state == DeliveryState.AVAILABLE

@@ -140,6 +140,7 @@ class ShareStateShard:
             state_batches=snapshot.state_batches,
             given_up_count=snapshot.given_up_count,
             create_timestamp=snapshot.create_timestamp,
+            written_epoch=snapshot.written_epoch,
         )
         effects = Effects(replies=[Reply(waiter, result)])
         if request.leader_epoch > snapshot.leader_epoch:
@@ -152,11 +153,14 @@ class ShareStateShard:
         if request.create_timestamp not in (0, old.create_timestamp):
             raise KafkaError(ErrorCode.FENCED_STATE_EPOCH, "the state was deleted and initialized again")
         snapshot = _successor(old, now, request.leader_epoch)
-        if request.start_offset >= old.start_offset:
+        snapshot.written_epoch = request.leader_epoch
+        if request.is_truncated and request.leader_epoch > old.written_epoch:
+            snapshot.start_offset, snapshot.state_batches = request.start_offset, []
+        if request.start_offset >= snapshot.start_offset:
             snapshot.start_offset = request.start_offset
             snapshot.delivery_complete_count = request.delivery_complete_count
         snapshot.given_up_count = max(old.given_up_count, request.given_up_count)
-        snapshot.state_batches = merge_batches([*old.state_batches, *request.state_batches], snapshot.start_offset)
+        snapshot.state_batches = merge_batches([*snapshot.state_batches, *request.state_batches], snapshot.start_offset)
         if len(snapshot.state_batches) > BATCHES_MAX:
             raise KafkaError(ErrorCode.INVALID_REQUEST, f"the state would have more than {BATCHES_MAX} batches")
         return Effects(

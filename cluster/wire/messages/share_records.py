@@ -89,3 +89,5 @@ class ShareSnapshotValue(Data, versions="0", flexible="0+"):
     write_timestamp: int64 = field("0+")
     state_batches: Array[StateBatch] = field("0+")
     given_up_count: int64 = field("0+", tag=PRIVATE_TAG)
+    #: See `ReadStateResult`.
+    written_epoch: int32 = field("0+", tag=PRIVATE_TAG + 1, default=-1)

@@ -107,6 +107,8 @@ class ReadStateResult(Struct):
     given_up_count: int64 = field("0+", tag=PRIVATE_TAG)
     #: Blumfeld-specific: when the state was initialized. A group that is created again repeats the state epochs.
     create_timestamp: int64 = field("0+", tag=PRIVATE_TAG + 1)
+    #: Blumfeld-specific: the leader epoch of the last write, and so of the log that the state describes.
+    written_epoch: int32 = field("0+", tag=PRIVATE_TAG + 2, default=-1)
 
 
 #: v1 delivery_complete_count (KIP-1226).
@@ -138,6 +140,8 @@ class WriteStatePartition(Struct):
     given_up_count: int64 = field("0+", tag=PRIVATE_TAG)
     #: Blumfeld-specific: that of the `ReadStateResult` which the writer has loaded, or 0 for no check.
     create_timestamp: int64 = field("0+", tag=PRIVATE_TAG + 1)
+    #: Blumfeld-specific: this state replaces that of earlier leader epochs, which includes records that are lost.
+    is_truncated: bool = field("0+", tag=PRIVATE_TAG + 2)
 
 
 DELETE_SHARE_GROUP_STATE = Api(86, "DeleteShareGroupState", versions="0", flexible="0+")
