@@ -4,6 +4,7 @@ import tomllib
 from importlib.metadata import distribution, packages_distributions
 from pathlib import Path
 
+import pytest
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
@@ -19,6 +20,7 @@ def required_by(texts):
             yield from required_by(distribution(requirement.name).requires or ())
 
 
+@pytest.mark.long
 def test_the_dependencies_install_only_their_own_names_and_the_listed_ones():
     project = tomllib.loads((Path(__file__).parents[2] / "pyproject.toml").read_text())["project"]
     required = set(required_by(project["dependencies"]))

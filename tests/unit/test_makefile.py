@@ -15,6 +15,7 @@ exit 99
 """
 
 
+@pytest.mark.long
 @pytest.mark.skipif(not shutil.which("make"), reason="needs make")
 def test_an_old_python_is_refused_and_its_environment_is_replaced(tmp_path):
     old, new = tmp_path / ".venv" / "bin" / "python", tmp_path / "new"

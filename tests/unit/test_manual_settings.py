@@ -22,6 +22,7 @@ def test_the_examples_are_found():
     assert len(EXAMPLES) >= 6
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("example", EXAMPLES)
 def test_an_example_is_valid(example, tmp_path):
     assert " #" not in example, "a comment after a value is a part of the value"

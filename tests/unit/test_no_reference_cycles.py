@@ -80,6 +80,7 @@ async def a_node_disconnects():
     return stream.connection
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "event",
     [

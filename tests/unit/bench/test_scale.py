@@ -6,6 +6,7 @@ import pytest
 import scale
 
 
+@pytest.mark.long
 def test_a_log_of_many_segments_is_loaded(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     scale.measure_segments(str(tmp_path), 3, 17)
     assert "in 3 segments" in capsys.readouterr().out

@@ -180,6 +180,7 @@ async def the_cluster_is_scraped(_directory, size):
     return lines
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "scenario",
     [
@@ -215,6 +216,7 @@ async def test_a_commit_between_two_steps_of_the_expiry_is_kept(tmp_path):
     assert offset_of(rig.ask(fetch_of(last), 7)) == 8
 
 
+@pytest.mark.long
 @on_loop
 async def test_a_long_expiry_does_not_count_as_a_stall_that_extends_sessions(tmp_path):
     rig = await committed(tmp_path, LARGE)

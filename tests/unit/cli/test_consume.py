@@ -117,6 +117,7 @@ def test_mistakes_in_the_command_line_exit_with_2(run: Run, arguments: list[str]
     assert run("consume", "orders", *arguments).exit_code == 2
 
 
+@pytest.mark.long
 def test_deleting_the_topic_ends_the_command(fake: FakeCluster, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(deleted_topics, "DELETED_AFTER_MS", 50)
     fake.add_topic("orders")

@@ -27,6 +27,7 @@ def test_a_reachable_cluster_passes(run):
     assert "skipped  clocks and certificates: not reported by brokers 1,2,3" in result.stdout
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("ahead_hours", "valid_hours", "code", "line"),
     [

@@ -110,6 +110,7 @@ def test_an_explicit_timeout_ends_the_command_with_the_cause(fake: FakeCluster, 
     assert "bring the missing brokers back" in result.stderr
 
 
+@pytest.mark.long
 def test_deleting_the_topic_ends_the_command(fake: FakeCluster, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(deleted_topics, "DELETED_AFTER_MS", 50)
     fake.add_topic("orders")
@@ -138,6 +139,7 @@ def test_blank_lines_are_skipped_when_a_key_separator_is_set(fake: FakeCluster, 
     assert fake.topics["users"].logs[0].records() == [(b"a", b"1"), (b"b", b"2"), (b"", b"")]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "name", ["consistent", "consistent_random", "murmur2", "murmur2_random", "fnv1a", "fnv1a_random"]
 )

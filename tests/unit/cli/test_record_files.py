@@ -92,6 +92,7 @@ def test_files_load_as_people_save_them(fake, run, options, text):
     assert fake.topics["t"].logs[0].records() == [("é".encode(), '{"id":"é","n":1.10}'.encode())]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("options", "text", "message"),
     [
@@ -137,6 +138,7 @@ def test_a_rate_spaces_the_records(fake, run, monkeypatch):
     assert sleeps == [250, 250]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("options", "offsets"),
     [
@@ -191,6 +193,7 @@ def test_the_json_of_kcat_loads(fake, run, headers):
     assert run("consume", "t", "--until", "end", "-f", "%T %k %s %h").stdout == "7 k v h=1,n=NULL"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("style", "splitter", "head", "item", "cure"),
     [
@@ -295,6 +298,7 @@ def zipped(data):
     return content.getvalue()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["a.csv.gz", "a.csv", "a.json", "-"])
 @pytest.mark.parametrize("pack", [gzip.compress, bz2.compress, lzma.compress, zipped])
 def test_packed_input_is_refused_unless_lines_are_asked_for(fake, run, tmp_path, monkeypatch, name, pack):

@@ -22,6 +22,7 @@ def passwords(fake: FakeCluster, user: str, password: str) -> set[ScramMechanism
     }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("given", ["s3cret", "s3cret\n", "s3cret\r\n", "\ufeffs3cret\n"])
 def test_a_password_is_read_from_stdin(run: Run, fake: FakeCluster, given: str) -> None:
     output = run("user", "create", "alice", given=given)
@@ -161,6 +162,7 @@ ADDED = [
 ]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("options", "entries"), ADDED)
 def test_added_acls_match_kafka_acls_and_are_removed_by_the_same_options(
     run: Run, fake: FakeCluster, options: str, entries: set[Acl]

@@ -157,6 +157,7 @@ def test_settings_can_come_from_a_shared_client_config_file(tmp_path: Path) -> N
     assert "did you mean acks?" in list_topics("--command-config", str(file))[1]
 
 
+@pytest.mark.long
 def test_a_token_endpoint_failure_is_not_blamed_on_the_cluster(fake: FakeCluster) -> None:
     settings = {
         "security.protocol": "SASL_PLAINTEXT",
@@ -220,6 +221,7 @@ def test_an_advertised_address_that_fails_is_named_with_its_cure(fake, run, comm
     assert "set its advertised.listeners" in result.stderr
 
 
+@pytest.mark.long
 def test_a_command_warns_once_if_it_uses_a_bootstrap_address_instead_of_the_advertised_one(fake):
     servers = fake.bootstrap_servers
     fake.add_topic("t")

@@ -92,6 +92,7 @@ def test_a_user_who_may_not_ask_is_not_told_that_there_is_no_store(orders, fake,
     assert "tiers  unknown" in run("topic", "describe", "orders").stdout
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("state", "exit_code", "words"),
     [

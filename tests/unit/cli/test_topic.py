@@ -260,6 +260,7 @@ def test_reassign_warns_when_one_broker_would_lead_all_partitions(fake: FakeClus
     assert "broker 2 is the preferred leader of all 3" in run("topic", "reassign", "orders", "--to", "2,1").stderr
 
 
+@pytest.mark.long
 def test_a_topic_is_not_ok_while_a_broker_of_its_isr_does_not_answer(fake: FakeCluster, run: Run) -> None:
     fake.add_topic("orders", rf=3)
     fake.brokers[3].is_paused = True
@@ -291,6 +292,7 @@ def test_create_never_overrides_a_min_isr_of_the_cluster_that_is_higher_or_unkno
     assert "(from rf)" not in result.stdout
 
 
+@pytest.mark.long
 def test_describe_reads_many_topics_in_few_and_bounded_requests(fake, run):
     for number in range(450):
         fake.add_topic(f"t{number:03}").configs = {"retention.ms": str(number)}

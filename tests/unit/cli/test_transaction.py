@@ -89,6 +89,7 @@ def test_abort_requires_ids_or_the_location_of_a_transaction(run: Run, fake: Fak
     assert "specify either ids or all three" in output.output
 
 
+@pytest.mark.long
 def test_a_hanging_transaction_is_found_and_aborted_on_its_partition(run: Run, busy: FakeCluster) -> None:
     """KIP-664: the coordinator will end billing-1's transaction, but no coordinator knows the other one."""
     busy.transactions.producers[ORDERS] = [

@@ -12,6 +12,7 @@ from cluster.records.survey import HAS_C_WALK
 SOURCES = sorted((Path(__file__).parents[3] / "cluster").glob("*/*.c"))
 
 
+@pytest.mark.long
 @pytest.mark.skipif(not HAS_C_WALK or not shutil.which("cc"), reason="needs a C compiler and Python's headers")
 @pytest.mark.skipif(bool(sysconfig.get_config_var("Py_GIL_DISABLED")), reason="needs a Python with the GIL")
 @pytest.mark.parametrize("is_free_threaded", [False, True])

@@ -34,6 +34,7 @@ def test_the_rules_exceed_no_announcement_and_rise_only_when_all_have_announced(
             assert rules == in_force
 
 
+@pytest.mark.long
 def test_the_rules_stay_until_the_last_voter_is_upgraded(caplog):
     async def story(controllers):
         await controllers.start(1, 2, 3, rules=NOT_ANNOUNCED)
@@ -110,6 +111,7 @@ def test_a_snapshot_keeps_the_rules_in_force_and_one_with_newer_rules_is_refused
         assert other.machine.rules_in_force == rules
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_leader", [True, False])
 def test_the_controller_that_a_majority_contradicts_stops(is_leader, caplog):
     async def story(controllers):

@@ -2,12 +2,15 @@
 
 from copy import deepcopy
 
+import pytest
+
 from cluster.metadata.commands import ReserveProducerIds
 from cluster.metadata.controller_status import request_status
 from controller.raft.divergence import HistoriesDiverged
 from tests.unit.controller.raft_controllers import address, scenario
 
 
+@pytest.mark.long
 def test_the_status_names_the_controller_until_it_follows_again(caplog):
     async def story(controllers):
         async def reported():

@@ -201,6 +201,7 @@ def subsets(brokers):
     return [each for size in range(1, len(brokers) + 1) for each in combinations(brokers, size)]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("min_insync_replicas", [1, 2])
 @pytest.mark.parametrize("down", [(2,), (1, 2), (2, 3)])
 def test_no_reassignment_gives_up_an_in_sync_replica_for_one_that_is_down(down, min_insync_replicas) -> None:

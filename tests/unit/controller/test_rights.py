@@ -80,6 +80,7 @@ def test_an_invalid_acl_is_rejected_without_affecting_the_others(changes):
     assert world.image.acls == {READ}
 
 
+@pytest.mark.long
 def test_a_deletion_that_matches_too_many_acls_deletes_none():
     world = World()
     for part in range(11):

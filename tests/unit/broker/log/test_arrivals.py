@@ -2,6 +2,7 @@
 
 from types import SimpleNamespace
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -23,6 +24,7 @@ def test_an_arrival_is_never_early_and_late_by_at_most_half_its_age(steps):
     assert arrived_by(notes, len(times)) is None
 
 
+@pytest.mark.long
 def test_a_month_of_notes_is_short_and_keeps_the_exact_one():
     notes = ()
     for number in range(1, 9000):

@@ -64,6 +64,7 @@ def test_a_truncation_at_the_start_of_a_vanished_segment_succeeds_once_the_loss_
     assert log.truncate_to(BATCHES_PER_SEGMENT) == BATCHES_PER_SEGMENT
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("raised_by", [4, 16, 64, 1024])
 def test_a_corrupt_base_offset_never_leaves_the_log_end_above_the_truncation(tmp_path, raised_by):
     for corrupt, cut in combinations(range(BATCHES_PER_SEGMENT), 2):

@@ -69,6 +69,7 @@ def on_disk(root):
     return [value for value in VALUES if value in content]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("mistake", [expire, delete_topic])
 @pytest.mark.parametrize("erased", [0, 1, 7, 13, 29, 30])
 @pytest.mark.parametrize("is_erased_first", [False, True])
@@ -214,6 +215,7 @@ def test_a_name_fits_the_file_system_and_tells_all_about_its_segment(topic):
     assert topic.startswith(parsed.partition.topic)
 
 
+@pytest.mark.long
 def test_erasures_only_rise_are_bounded_and_survive_a_damaged_line():
     erasures, keys = Erasures(), [TopicIdPartition(Uuid(bytes(16)), number) for number in range(PARTITIONS_MAX + 1)]
     for key in keys[:-1]:

@@ -56,6 +56,7 @@ def diverge(log, offset):
     delete.from_offset(log, offset, reasons.Diverged(EpochEnd(3, offset)))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("reason", "offset"),
     [

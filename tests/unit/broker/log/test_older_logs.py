@@ -196,6 +196,7 @@ def start_in_role(broker, leader, replicas=(1, 2, 3)):
     return partition
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("stop", [Broker.stop, Broker.kill])
 @pytest.mark.parametrize("has_epochs", [True, False])
 @pytest.mark.parametrize("stored", [5, 10, 90, 900])

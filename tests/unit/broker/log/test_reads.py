@@ -99,6 +99,7 @@ def test_reads_stay_right_whatever_happens_to_the_log(tmp_path: Path, seed: int)
             broker.log.read(broker.log.log_end_offset + 1, 1)
 
 
+@pytest.mark.long
 @pytest.mark.skipif(not reader.__file__.endswith(".py"), reason="a compiled module has its constants built in")
 def test_large_reads_are_sent_directly_from_the_file(tmp_path: Path) -> None:
     broker = Broker(tmp_path)
@@ -118,6 +119,7 @@ def test_large_reads_are_sent_directly_from_the_file(tmp_path: Path) -> None:
     assert stays(0)
 
 
+@pytest.mark.long
 @pytest.mark.skipif(not reader.__file__.endswith(".py"), reason="a compiled module has its constants built in")
 @pytest.mark.parametrize("chunk_size", [50, 200, 333])
 def test_a_read_that_is_verified_in_chunks_returns_the_same_batches(

@@ -201,6 +201,7 @@ def assert_serves(log: PartitionLog, values: list[bytes | None]) -> None:
         assert found.offset == offset
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("suffix", ["index", ".timeindex", ".snapshot", "leader-epoch-checkpoint"])
 @pytest.mark.parametrize("damage", ["missing", "empty", "noise"])
 def test_derived_files_may_be_missing_empty_or_garbage(tmp_path: Path, suffix: str, damage: str) -> None:

@@ -110,6 +110,7 @@ def test_it_catches_up_whichever_of_the_two_has_written_each_epoch(writers):
     run(scene)
 
 
+@pytest.mark.long
 def test_it_catches_up_if_its_tail_is_lost_after_a_first_repair():
     async def scene():
         follower, leader, _ = diverged((0, 4), 2)
@@ -122,6 +123,7 @@ def test_it_catches_up_if_its_tail_is_lost_after_a_first_repair():
     run(scene)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("passes", list(product((0, 4), repeat=2)), ids=str)
 def test_a_repair_does_not_hide_that_compaction_has_used_records_that_an_unclean_election_drops(passes):
     async def scene():
@@ -176,6 +178,7 @@ async def fetch_the_compacted_log(follower):
     follower.append(batches)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("policy", ["compact", "delete"])
 @pytest.mark.parametrize("history", [repair_after_a_pass, interrupt_a_pass, fetch_the_compacted_log])
 def test_a_value_is_fetched_again_if_its_successor_is_truncated_above_the_clean_end(history, policy):

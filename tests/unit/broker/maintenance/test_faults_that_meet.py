@@ -98,6 +98,7 @@ def test_an_index_of_aborted_transactions_is_made_again_although_damage_is_found
     run(scene)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("damaged", "end_offset"), list(combinations(range(7), 2)))
 def test_a_truncation_after_known_damage_changes_no_lookup_by_time(damaged, end_offset):
     async def scene():

@@ -10,6 +10,7 @@ from tests.unit.broker.log.test_deletion import salvaged
 from tests.unit.broker.maintenance.rig import NAME, settle, stamped, three_replicas
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("keys", ["abcdefgh", "abbcdefg", "ababcdef", "abcdcdef", "abababcd", "abcdabab"])
 def test_giving_up_keeps_each_batch_with_a_valid_checksum(tmp_path, keys):
     async def scene():

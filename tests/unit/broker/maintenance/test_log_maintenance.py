@@ -164,6 +164,7 @@ def test_a_dirty_log_is_compacted_and_the_progress_is_checkpointed(tmp_path: Pat
     run(scene)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("topic", [*sorted(INTERNAL_TOPICS), "_schemas", "t"])
 def test_only_logs_that_are_loaded_whole_are_compacted_before_a_segment_is_full(tmp_path, topic):
     async def scene():
@@ -198,6 +199,7 @@ def test_a_full_disk_rolls_no_log_for_its_loading(tmp_path):
     run(scene)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("map_bytes", "together"), [(2**20, 3), (20_000, 1)])
 def test_passes_wait_for_the_disk_together_if_their_keys_fit_the_map(tmp_path, map_bytes, together):
     async def scene():
@@ -249,6 +251,7 @@ def test_compaction_on_a_full_disk_waits_for_space_and_leaves_nothing_behind(tmp
     run(scene)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("after_ms", range(9, 49, 2))
 def test_a_topic_that_is_deleted_while_it_is_compacted_is_no_failure(tmp_path: Path, after_ms: int) -> None:
     async def scene() -> None:
@@ -350,6 +353,7 @@ def test_an_unexpected_error_in_compaction_stops_only_that_compaction(tmp_path, 
     run(scene)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("failing", [["rename"], ["rmdir"], ["rename", "rmdir"]], ids="+".join)
 def test_a_directory_that_cannot_be_renamed_or_removed_does_not_end_the_broker(tmp_path, caplog, failing):
     def refuse(call, path, *more):

@@ -122,6 +122,7 @@ def test_what_a_file_has_lost_at_its_end_counts_as_missing(what, how, policy):
     run(scene)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("how", ["stopped", "killed"])
 @pytest.mark.parametrize("place", ["first log", "middle segment"])
 def test_a_missing_segment_of_a_compacted_log_is_never_served_as_a_gap(place, how):
@@ -224,6 +225,7 @@ def test_a_last_leader_whose_end_is_missing_is_not_elected_before_a_replica_that
     run(scene)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("harm", "number"), [*product(("one bit", "one early bit", "cut"), (0, 1)), ("emptied", 0), ("deleted", 0)]
 )
@@ -252,6 +254,7 @@ def test_a_last_leader_whose_start_cuts_off_its_end_is_not_elected_before_a_repl
     run(scene)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("corrupt", "committed", "last_leader", "elected"),
     [
@@ -487,6 +490,7 @@ def test_a_missing_segment_below_the_log_start_does_not_end_the_log(what):
     run(scene)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("how", INTERRUPTIONS)
 @pytest.mark.parametrize("start", [END + 2, END + 3])
 def test_a_transaction_whose_marker_is_missing_and_deleted_does_not_stay_open(start, how):
@@ -564,6 +568,7 @@ def with_an_abort_in_its_own_segment(replicas):
     return brokers
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("how", INTERRUPTIONS)
 @pytest.mark.parametrize("suffixes", [(), (".txnindex",)])
 def test_records_whose_abort_marker_is_missing_never_count_as_committed(suffixes, how):

@@ -82,6 +82,7 @@ def test_only_the_damaged_batch_is_copied_and_all_others_are_served_meanwhile():
     run(scene)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("compacted", [[0], [1, 2]])
 def test_a_compacted_log_is_repaired_from_replicas_that_are_compacted_differently(compacted):
     async def scene():
@@ -117,6 +118,7 @@ def test_a_replica_whose_log_has_diverged_is_not_copied_from():
     run(scene)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_killed", [False, True])
 @pytest.mark.parametrize("lost", [8, 2 * BATCHES - 4, 2 * BATCHES - 2])
 def test_exactly_the_offsets_without_a_sound_copy_are_named_and_can_be_given_up(lost, is_killed):
@@ -197,6 +199,7 @@ def visible_aborts(log):
     return [[entry[:3] for entry in log.aborted_transactions(offset, offset + 1)] for offset in offsets]
 
 
+@pytest.mark.long
 def test_a_transaction_index_that_was_damaged_before_it_was_read_is_rebuilt_from_the_log():
     async def scene():
         broker = with_transactions()
@@ -289,6 +292,7 @@ def test_an_epoch_checkpoint_that_was_unreadable_at_the_start_is_rewritten_altho
     run(scene)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("cut", range(2, 20, 2))
 def test_damage_just_below_a_truncation_is_found_before_anything_changes(cut):
     async def scene():
@@ -439,6 +443,7 @@ def test_aborted_records_that_a_less_compacted_replica_brings_back_stay_aborted(
     run(scene)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(4))
 def test_aborts_that_are_appended_at_any_moment_of_a_pass_of_the_scrubber_stay_in_the_index(seed, caplog):
     async def scene():

@@ -60,6 +60,7 @@ def test_readers_get_the_same_answers(policy, seed, end):
     run(scene)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(4))
 def test_a_split_log_is_truncated_appended_to_and_compacted_like_any_other(seed):
     async def scene():

@@ -50,6 +50,7 @@ async def write_behind(logs, due_above_bytes):
     tasks.cancel()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("pause_s", "is_written"), [(0.5, True), (1.5, False)], ids=["steady", "bursts"])
 def test_only_a_steady_load_is_written_far_below_the_limit(pause_s, is_written):
     async def scene():

@@ -339,6 +339,7 @@ def test_a_command_waits_for_a_controller_and_times_out_without_one() -> None:
     story(scenario)
 
 
+@pytest.mark.long
 def test_a_broker_that_finds_no_controller_logs_the_nodes_it_tried(caplog: pytest.LogCaptureFixture) -> None:
     def logged_lines() -> list[str]:
         return [text for record in caplog.records if "reach each other" in (text := record.getMessage())]
@@ -363,6 +364,7 @@ def test_a_broker_that_finds_no_controller_logs_the_nodes_it_tried(caplog: pytes
     story(scenario)
 
 
+@pytest.mark.long
 def test_concurrent_commands_stay_within_the_window() -> None:
     async def scenario(controllers: Controllers) -> None:
         (broker, *others) = await _three(controllers)

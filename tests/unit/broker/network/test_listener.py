@@ -217,6 +217,7 @@ async def test_a_listener_serves_real_sockets() -> None:
     assert len(owner) == 0
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("new_loop", [asyncio.new_event_loop, uvloop.new_event_loop])
 def test_records_are_sent_from_disk_to_slow_clients(
     tmp_path: Path, new_loop: Callable[[], asyncio.AbstractEventLoop]

@@ -2,6 +2,8 @@
 
 from itertools import product
 
+import pytest
+
 from broker.api.guards.table import GUARDS
 from broker.api.overlaps import OVERLAPS, overlapped_keys
 from broker.requests.registry import ApiTable, Route, VersionRange
@@ -39,6 +41,7 @@ def request(api, correlation_id):
     return sent(api.request(), api.versions[-1], correlation_id)
 
 
+@pytest.mark.long
 @on_loop
 async def test_of_all_pairs_of_apis_only_those_in_the_table_overlap():
     broker, overlapping = WaitingBroker(), set()

@@ -31,6 +31,7 @@ def simulate(writers, disk_bytes_per_ms, request_bytes=MIB):
     return backpressure, backlogs, written, quiet_pause_ms
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("writers", [1, 10, 40])
 @pytest.mark.parametrize("disk_bytes_per_ms", [10_000, 50_000])
 def test_any_number_of_writers_shares_the_rate_of_the_disk_with_a_bounded_backlog(writers, disk_bytes_per_ms):

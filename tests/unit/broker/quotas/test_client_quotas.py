@@ -90,6 +90,7 @@ def test_a_deficit_survives_a_quota_change():
     assert of_all.of("alice", "", 0).produce is None
 
 
+@pytest.mark.long
 def test_buckets_of_arbitrary_client_ids_are_evicted_when_they_have_no_deficit():
     of_all = ClientQuotas()
     of_all.follow({_entity(client_id=None): {KEY: 10.0}})

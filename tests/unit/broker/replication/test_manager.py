@@ -353,6 +353,7 @@ def test_an_image_with_many_new_replicas_creates_none_of_their_logs_at_once(tmp_
     run(scene)
 
 
+@pytest.mark.long
 def test_thousands_of_role_changes_are_summarized_in_one_log_line(tmp_path, caplog):
     async def scene():
         count = role_changes.ROLES_LOGGED_MAX + 200

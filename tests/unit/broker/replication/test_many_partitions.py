@@ -102,6 +102,7 @@ class CountingDisk(HostDisk):
         super().fsync_dir(path)
 
 
+@pytest.mark.long
 def test_deleting_many_partitions_needs_as_many_syncs_as_deleting_one(tmp_path: Path) -> None:
     async def scene() -> None:
         syncs = []

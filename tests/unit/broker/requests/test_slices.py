@@ -67,6 +67,7 @@ async def test_a_later_request_takes_effect_after_the_last_slice(tmp_path, acks)
     assert all(b"first" in bytes(each.log.read(0, 1000, 1, min_one_batch=True).data) for each in partitions)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("turns", range(8))
 @on_loop
 async def test_the_work_ends_with_its_connection(tmp_path, turns, recwarn):
@@ -154,6 +155,7 @@ async def test_a_slice_without_a_response_delays_the_next_only_briefly(tmp_path)
         broker.clock.advance(PATIENCE_MS)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("frame", "count"),
     [

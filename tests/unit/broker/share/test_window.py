@@ -155,6 +155,7 @@ def test_skipping_deleted_records_leaves_held_ones_with_their_member():
     assert window.start_offset == 10
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(20))
 def test_stored_writes_restore_the_window_in_any_order(seed):
     rng, window, writes = random.Random(seed), window_of(record_locks_max=100), []

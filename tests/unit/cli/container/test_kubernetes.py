@@ -19,6 +19,7 @@ POD = STATEFUL_SET["spec"]["template"]
 REPLICAS = STATEFUL_SET["spec"]["replicas"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("version", ["1.28", "1.37"])
 @pytest.mark.parametrize("kind", DOCUMENTS)
 def test_the_manifest_matches_the_kubernetes_schema(kind: str, version: str) -> None:

@@ -461,6 +461,7 @@ def test_a_response_from_before_a_revocation_is_dropped_after_the_partition_is_r
     assert made.position(A) == 3
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("records_max", [1, 3, 10_000])
 @pytest.mark.parametrize("codec", [each for each in CompressionType if each is not CompressionType.NONE])
 def test_compressed_batches_are_decoded_only_as_far_as_the_budget_allows(codec, records_max) -> None:

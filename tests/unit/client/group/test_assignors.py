@@ -248,6 +248,7 @@ def test_empty_bytes_decode_as_an_empty_assignment() -> None:
     assert decode_assignment(b"") == frozenset()
 
 
+@pytest.mark.long
 def test_a_thousand_members_are_assigned_evenly() -> None:
     members = [member(f"m{number:04}", "ab" if number % 2 else "a") for number in range(1000)]
     counts = {"a": 3000, "b": 2000}

@@ -60,6 +60,7 @@ ACTIONS = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("versions", [{}, OLD_KAFKA], ids=["new", "old"])
 @pytest.mark.parametrize("leads_to", ["another cluster", "nothing", "silence"])
 @pytest.mark.parametrize("action", ACTIONS)

@@ -63,6 +63,7 @@ CALLS = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("call", CALLS)
 @pytest.mark.parametrize("fault", ["killed", "paused", "paused while connected"])
 def test_an_admin_call_ends_when_the_broker_that_it_waits_for_is_fenced(call, fault):

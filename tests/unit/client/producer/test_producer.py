@@ -434,6 +434,7 @@ def test_a_partition_that_was_just_added_takes_records_in_order() -> None:
     run(scenario)
 
 
+@pytest.mark.long
 def test_the_work_for_a_record_does_not_grow_with_the_partitions(monkeypatch: pytest.MonkeyPatch) -> None:
     """With keys and many partitions, almost every record starts a batch."""
     partitions, sendable, checks = 500, Accumulator._sendable, []

@@ -398,6 +398,7 @@ STEPS = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("version", "step"), [(version, step) for version, steps in STEPS.items() for step in steps])
 @pytest.mark.parametrize("commits", [True, False])
 def test_any_error_at_any_step_leads_to_a_retry_an_abort_or_a_fatal_error(

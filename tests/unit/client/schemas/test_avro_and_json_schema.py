@@ -69,6 +69,7 @@ def test_compatibility(schema_type, old, new, errors):
     assert [each.error_type for each in found] == errors
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("schema_type", ["AVRO", "JSON"])
 def test_any_json_is_refused_or_has_a_stable_text(schema_type):
     rng, accepted = Random(1), 0

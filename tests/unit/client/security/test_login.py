@@ -116,11 +116,13 @@ def test_an_authentication_failure_is_raised_immediately_with_its_reason(
         ask(logins, settings)
 
 
+@pytest.mark.long
 def test_a_client_without_sasl_gets_a_hint_to_enable_it() -> None:
     with pytest.raises(ClientError, match=r"may require SASL .* -> set security.protocol=SASL_PLAINTEXT"):
         ask(FakeLogins(PASSWORDS), {"security.protocol": "PLAINTEXT", "default.api.timeout.ms": 500})
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("settings", "expected"),
     [

@@ -52,6 +52,7 @@ def ask(
         runner.run(main())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("loop", [None, uvloop.new_event_loop])
 def test_a_client_trusts_brokers_signed_by_its_ca(loop: Any) -> None:
     ask(server(), BELIEVING, loop=loop)
@@ -75,6 +76,7 @@ REFUSALS: list[tuple[Any, dict[str, Any], str]] = [
 ]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("loop", [None, uvloop.new_event_loop])
 @pytest.mark.parametrize("number", range(len(REFUSALS)))
 def test_a_failed_tls_handshake_is_not_retried(number: int, loop: Any) -> None:
@@ -116,11 +118,13 @@ def test_a_tls_alert_from_the_broker_is_explained(alert: str, own: dict[str, str
     assert str(refused).count("trusted certificate") <= 1
 
 
+@pytest.mark.long
 def test_a_silent_close_after_the_handshake_suggests_a_client_certificate() -> None:
     with pytest.raises(ClientError, match="the broker may require a client certificate or not trust this one"):
         ask(server(wants_certificates=True), {**BELIEVING, "default.api.timeout.ms": 500})
 
 
+@pytest.mark.long
 def test_a_silent_close_on_a_plaintext_connection_suggests_a_start_or_tls() -> None:
     with pytest.raises(ClientError, match=r"still be starting, or this port may require TLS.* security.protocol=SSL"):
         ask(server(), {"security.protocol": "PLAINTEXT", "default.api.timeout.ms": 500})
@@ -140,6 +144,7 @@ def test_a_tls_alert_on_a_plaintext_connection_is_recognized() -> None:
         asyncio.run(main())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("settings", "expected"),
     [

@@ -61,6 +61,7 @@ def source(issuer: Issuer, clock: ManualClock, **more: Any) -> TokenEndpoint:
     return TokenEndpoint(f"http://127.0.0.1:{issuer.port}/token", "me", "s3cret:/", "", 5000, clock, **more)
 
 
+@pytest.mark.long
 def test_a_token_is_requested_with_client_id_secret_and_scope() -> None:
     async def main() -> None:
         async with Issuer(issued("a")) as issuer:
@@ -82,6 +83,7 @@ def jwt(claims: dict[str, Any]) -> str:
     return f"e30.{base64.urlsafe_b64encode(json.dumps(claims).encode()).decode().rstrip('=')}.c2ln"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "answer",
     [
@@ -109,6 +111,7 @@ def test_a_token_is_cached_for_four_fifths_of_its_lifetime(answer: Answer) -> No
     asyncio.run(main())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("answer", "expected", "is_final"),
     [

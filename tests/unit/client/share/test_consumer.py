@@ -77,6 +77,7 @@ async def test_jobs_that_crash_their_worker_take_no_job_along_that_was_never_run
     assert len(done) == sum(values.count(b"healthy") for values in partitions)
 
 
+@pytest.mark.long
 @in_virtual_time
 async def test_slow_jobs_are_spread_over_all_workers():
     queue = Queue([b"job"] * 8, [b"job"] * 8, [b"job"] * 8)

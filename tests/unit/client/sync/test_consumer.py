@@ -100,6 +100,7 @@ def test_closing_ends_the_iteration_of_another_thread(fake):
         assert rest.result(10) == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("call", "message"),
     [

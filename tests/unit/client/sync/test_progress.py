@@ -15,6 +15,7 @@ from tests.unit.client.consumer.test_group_consumer import settings
 INTERVAL_MS, NEVER_MS, RECORDS = 100_000, 10**8, 25
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize("is_blocking", [True, False])
 def test_slow_iteration_makes_progress(fake, monkeypatch, is_blocking, seed):

@@ -32,6 +32,7 @@ class Stored:
         return len(body) + len(writer.content)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(12))
 def test_any_series_of_commits_agrees_with_a_list(seed, monkeypatch):
     monkeypatch.setattr(tree, "PAGE_ENTRIES", 2 + seed % 3)

@@ -18,6 +18,7 @@ pytestmark = pytest.mark.filterwarnings("ignore:.* has a new name:DeprecationWar
 ALIASES = [(module, former, current) for module, names in RENAMED.items() for former, current in names.items()]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("former", "current"), (MOVED | REPLACED_BY_PACKAGE).items())
 def test_a_former_module_has_the_same_objects(former, current):
     old, new = import_module(former), import_module(current)
@@ -31,6 +32,7 @@ def test_a_former_module_has_the_same_objects(former, current):
         assert starred[name] is getattr(new, name), name
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("module_name", "former", "current"), ALIASES)
 def test_a_former_name_is_an_alias_of_the_current_name(module_name, former, current):
     module = import_module(module_name)
@@ -57,6 +59,7 @@ def test_a_former_name_is_an_alias_of_the_current_name(module_name, former, curr
             assert getattr(instance, attribute) == "changed"
 
 
+@pytest.mark.long
 def test_each_kind_of_use_warns_at_its_own_line_and_current_names_do_not():
     program = """\
 from client.group.poll_timer import PollTimer; from client.producer import producer; import cli.main
@@ -100,6 +103,7 @@ def test_importing_a_name_that_never_existed_fails():
         from client.errors import nothing  # noqa: F401
 
 
+@pytest.mark.long
 def test_a_former_entry_point_still_runs():
     def outcome(name):
         done = subprocess.run([sys.executable, "-P", "-m", name], capture_output=True, text=True)

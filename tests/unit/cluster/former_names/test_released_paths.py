@@ -17,6 +17,7 @@ def python(*arguments):
     return subprocess.run([sys.executable, "-P", *arguments], capture_output=True, text=True, timeout=60)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("release", RELEASES)
 def test_every_module_of_a_release_can_be_imported(release):
     """A module that moves needs a row in `cluster/former_names/tables.py`."""
@@ -31,6 +32,7 @@ def test_no_former_name_hides_a_module():
     assert not [path for path in paths if path.with_suffix(".py").exists() or (path / "__init__.py").exists()]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "name", ["broker.log.segment", "client.cli.options", "cluster.steps", "controller.rule_versions", "node.local.up"]
 )
@@ -38,6 +40,7 @@ def test_a_former_name_works_as_the_first_import_of_a_program(name):
     assert python("-c", f"import {name}").returncode == 0
 
 
+@pytest.mark.long
 def test_a_module_that_left_its_former_package_is_found_through_that_package():
     program = """if True:
         import cli.salvage.command, tools.console.app, tools.http.access
@@ -48,6 +51,7 @@ def test_a_module_that_left_its_former_package_is_found_through_that_package():
     assert python("-c", program).returncode == 0
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("arguments", "expected"),
     [

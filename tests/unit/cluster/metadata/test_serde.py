@@ -25,6 +25,7 @@ from tests.unit.cluster.metadata.values import value_classes, values
 RELAXED = settings(max_examples=20, deadline=None, suppress_health_check=list(HealthCheck))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("cls", value_classes(), ids=lambda cls: cls.__name__)
 def test_a_class_and_its_message_have_the_same_fields(cls: type) -> None:
     message = controller_pb2.DESCRIPTOR.message_types_by_name[cls.__name__]

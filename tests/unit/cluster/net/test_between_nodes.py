@@ -64,6 +64,7 @@ def test_a_proxy_in_the_environment_is_not_used(monkeypatch: pytest.MonkeyPatch)
     asyncio.run(main())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("tls", [False, True])
 def test_nodes_connect_over_a_high_latency_link(tmp_path: Path, tls: bool) -> None:
     """The link delays all data by 250 ms."""
@@ -137,6 +138,7 @@ print("stopped")
 """
 
 
+@pytest.mark.long
 def test_stopping_with_calls_in_flight_prints_no_traceback() -> None:
     """It uses its own process, as a node does: with several loops, gRPC reports the shutdown of one to another."""
     node = subprocess.run([sys.executable, "-c", STOP_WHILE_ASKED], capture_output=True, text=True, timeout=60)
@@ -188,6 +190,7 @@ def test_a_failed_channel_is_recreated_after_a_delay(monkeypatch: pytest.MonkeyP
     asyncio.run(main())
 
 
+@pytest.mark.long
 def test_renewed_certificates_are_used_without_restart_or_interruption(tmp_path: Path) -> None:
     """The CA changes too, so neither side could connect with its original certificates."""
     files = files_of(tmp_path, 1, 2)
@@ -211,6 +214,7 @@ def test_renewed_certificates_are_used_without_restart_or_interruption(tmp_path:
     asyncio.run(main())
 
 
+@pytest.mark.long
 def test_nodes_reconnect_once_their_expired_certificates_are_renewed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -54,18 +54,21 @@ def _refusal(server: LoopNet, client: LoopNet) -> str:
     return refusal
 
 
+@pytest.mark.long
 def test_a_node_cannot_impersonate_another(tmp_path: Path) -> None:
     files = files_of(tmp_path, 1, 2)
     refusal = _refusal(tls_node("broker-1", files[1]), tls_node("controller-3", files[2], node_id=2))
     assert "the certificate of node-2, localhost does not belong to controller-3" in refusal
 
 
+@pytest.mark.long
 def test_a_client_certificate_from_another_ca_is_rejected(tmp_path: Path) -> None:
     ours, theirs = files_of(tmp_path, 1), files_of(tmp_path / "theirs", 2)
     mixed = replace(theirs[2], trust_store=ours[1].trust_store)
     _refusal(tls_node("broker-1", ours[1]), tls_node("broker-2", mixed))
 
 
+@pytest.mark.long
 def test_a_server_certificate_from_another_ca_is_rejected(tmp_path: Path) -> None:
     ours, theirs = files_of(tmp_path, 2), files_of(tmp_path / "theirs", 1)
     mixed = replace(theirs[1], trust_store=ours[2].trust_store)

@@ -185,6 +185,7 @@ def test_arbitrary_frames_raise_no_exception(frames, from_server) -> None:
     run(scenario)
 
 
+@pytest.mark.long
 def test_a_peer_that_does_not_read_is_sent_at_most_two_windows() -> None:
     async def scenario() -> None:
         pair = Pair()
@@ -215,6 +216,7 @@ def test_a_peer_that_does_not_read_is_sent_at_most_two_windows() -> None:
     run(scenario)
 
 
+@pytest.mark.long
 def test_cancelling_in_the_middle_of_a_message_ends_the_stream() -> None:
     """Otherwise the next message would be read as the rest of the partial message."""
 

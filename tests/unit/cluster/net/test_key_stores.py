@@ -63,6 +63,7 @@ KEY_STORES = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("form", KEY_STORES)
 def test_a_key_store_authenticates_its_owner_in_every_format(form: str) -> None:
     key, chain, passwords = KEY_STORES[form]
@@ -81,6 +82,7 @@ TRUST_STORES = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("form", TRUST_STORES)
 def test_a_trust_store_works_in_every_format(form: str) -> None:
     ca_certificates, password = TRUST_STORES[form]

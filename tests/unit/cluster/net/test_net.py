@@ -122,6 +122,7 @@ def test_a_call_is_answered_and_the_handler_gets_the_peer_name(run: Run) -> None
     run(scenario)
 
 
+@pytest.mark.long
 def test_any_call_failure_raises_unavailable(run: Run) -> None:
     async def scenario(server: Net, client: Net) -> None:
         async def broken(peer: str, request: bytes) -> bytes:
@@ -146,6 +147,7 @@ def test_any_call_failure_raises_unavailable(run: Run) -> None:
     run(scenario)
 
 
+@pytest.mark.long
 def test_a_stream_carries_messages_both_ways_in_order(run: Run) -> None:
     async def scenario(server: Net, client: Net) -> None:
         async def double(peer: str, stream: Stream) -> None:
@@ -162,6 +164,7 @@ def test_a_stream_carries_messages_both_ways_in_order(run: Run) -> None:
     run(scenario)
 
 
+@pytest.mark.long
 def test_an_immediate_send_preserves_order_or_sends_nothing(run: Run) -> None:
     messages = [b"%d," % number * (100_000 if number % 10 == 0 else 1) for number in range(100)]
 
@@ -181,6 +184,7 @@ def test_an_immediate_send_preserves_order_or_sends_nothing(run: Run) -> None:
     run(scenario)
 
 
+@pytest.mark.long
 def test_a_multipart_message_arrives_whole_and_in_order(run: Run, tmp_path: Path) -> None:
     content = random.Random(1).randbytes(3_000_000)
     file = HostDisk(str(tmp_path)).open("a", create=True)
@@ -231,6 +235,7 @@ def test_a_message_may_hold_the_largest_batch(run: Run, tmp_path: Path) -> None:
     run(scenario)
 
 
+@pytest.mark.long
 def test_abort_on_either_side_breaks_both(run: Run) -> None:
     async def scenario(server: Net, client: Net) -> None:
         ended = asyncio.Queue[str]()
@@ -266,6 +271,7 @@ def test_abort_on_either_side_breaks_both(run: Run) -> None:
     run(scenario)
 
 
+@pytest.mark.long
 def test_a_stream_breaks_when_the_handler_returns_or_raises_or_the_server_stops(run: Run) -> None:
     async def scenario(server: Net, client: Net) -> None:
         async def short(peer: str, stream: Stream) -> None:
@@ -293,6 +299,7 @@ def test_a_stream_breaks_when_the_handler_returns_or_raises_or_the_server_stops(
     run(scenario)
 
 
+@pytest.mark.long
 def test_a_message_over_the_limit_is_rejected_by_the_sender(run: Run) -> None:
     async def scenario(server: Net, client: Net) -> None:
         async def echo(peer: str, request: bytes) -> bytes:
@@ -316,6 +323,7 @@ def test_a_port_in_use_is_an_os_error(run: Run) -> None:
     run(scenario)
 
 
+@pytest.mark.long
 def test_cancellation_propagates_while_calling_an_unreachable_peer(run: Run) -> None:
     """This must hold at every stage of connecting, or a task that retries forever could not be stopped."""
 

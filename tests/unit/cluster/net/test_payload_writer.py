@@ -44,6 +44,7 @@ class Sender(asyncio.Protocol):
         self.writer.close()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("new_loop", [asyncio.new_event_loop, uvloop.new_event_loop])
 @pytest.mark.parametrize("tls", [False, True])
 def test_everything_arrives_in_order(

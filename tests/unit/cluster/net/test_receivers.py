@@ -64,6 +64,7 @@ class Site:
 WAYS = pytest.mark.parametrize("way", ["grpc", "loop", "tls"])
 
 
+@pytest.mark.long
 @WAYS
 @pytest.mark.parametrize("request_", [Site.call, Site.stream])
 def test_a_request_for_another_node_is_refused_and_the_next_one_connects_anew(way, request_, tmp_path):
@@ -100,6 +101,7 @@ def test_a_request_for_another_cluster_is_refused_if_both_know_theirs(way, own, 
     asyncio.run(scenario())
 
 
+@pytest.mark.long
 @WAYS
 def test_a_connection_for_any_receiver_is_replaced_although_it_is_in_use(way, tmp_path, monkeypatch):
     for module in (channels, dialer):

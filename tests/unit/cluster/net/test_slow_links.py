@@ -84,6 +84,7 @@ def test_a_message_that_takes_longer_than_the_keepalive_timeout_arrives():
     assert asyncio.run(main()) == [b"whole"] * 4
 
 
+@pytest.mark.long
 def test_a_stream_to_a_frozen_peer_breaks_with_either_transport():
     async def freeze(client):
         server, frozen = on_loop("broker-1"), asyncio.Event()

@@ -152,6 +152,7 @@ def client(issued: Issued | None = None, authority: Authority = AUTHORITY, cert_
     return context
 
 
+@pytest.mark.long
 @on_both_loops
 async def test_a_client_without_a_certificate_is_anonymous(cert_dir: Path) -> None:
     async with TlsRig(cert_dir).open() as rig:
@@ -161,6 +162,7 @@ async def test_a_client_without_a_certificate_is_anonymous(cert_dir: Path) -> No
     assert rig.observer.warnings.empty()
 
 
+@pytest.mark.long
 @on_both_loops
 async def test_the_principal_comes_from_the_client_certificate(cert_dir: Path) -> None:
     async with TlsRig(cert_dir, ClientAuth.REQUIRED).open() as rig:
@@ -172,6 +174,7 @@ async def test_the_principal_comes_from_the_client_certificate(cert_dir: Path) -
         assert (await rig.receive(client(ALICE, cert_dir=cert_dir)))[0] == b"None\n"
 
 
+@pytest.mark.long
 @on_both_loops
 async def test_the_descriptor_of_a_stopped_port_can_be_reused_at_once(cert_dir: Path) -> None:
     async with TlsRig(cert_dir).open() as other:
@@ -181,6 +184,7 @@ async def test_the_descriptor_of_a_stopped_port_can_be_reused_at_once(cert_dir: 
         assert (await other.receive(client()))[0] == b"User:ANONYMOUS\n"
 
 
+@pytest.mark.long
 @on_both_loops
 async def test_invalid_client_certificates_are_rejected_with_a_reason(cert_dir: Path) -> None:
     async with TlsRig(cert_dir, ClientAuth.REQUIRED).open() as rig:
@@ -224,6 +228,7 @@ async def test_no_handshake_happens_at_the_connection_limit(cert_dir: Path) -> N
             await rig.receive(client())
 
 
+@pytest.mark.long
 @on_both_loops
 async def test_renewed_certificates_apply_to_new_connections(cert_dir: Path) -> None:
     """The CAs on both sides are replaced too, so the old certificates are no longer valid."""
@@ -241,6 +246,7 @@ async def test_renewed_certificates_apply_to_new_connections(cert_dir: Path) -> 
         writer.close()
 
 
+@pytest.mark.long
 @on_both_loops
 async def test_an_expired_certificate_of_this_node_is_renewed_without_a_restart(cert_dir: Path) -> None:
     rig = TlsRig(cert_dir, own=AUTHORITY.issue("broker", days=(-3, -1)))
@@ -250,6 +256,7 @@ async def test_an_expired_certificate_of_this_node_is_renewed_without_a_restart(
         assert (await rig.receive(client()))[0] == b"User:ANONYMOUS\n"
 
 
+@pytest.mark.long
 @on_both_loops
 async def test_a_refused_client_gets_an_alert(cert_dir: Path) -> None:
     """Java clients fail at once on an alert, and retry until their timeout after a closed connection."""

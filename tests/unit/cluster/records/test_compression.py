@@ -44,6 +44,7 @@ def test_a_payload_one_byte_over_the_limit_is_rejected(codec: CompressionType) -
     assert caught.value.code is ErrorCode.RECORD_LIST_TOO_LARGE
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("codec", [CompressionType.GZIP, CompressionType.ZSTD, CompressionType.LZ4])
 def test_a_decompression_bomb_is_rejected(codec: CompressionType) -> None:
     packed = compress(codec, bytes(32 << 20))

@@ -153,6 +153,7 @@ def test_a_marker_is_one_control_record(control_type: ControlType) -> None:
     assert parse_end_txn_marker(decode_records(data, header)) == EndTxnMarker(control_type, 12)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("control_type", list(ControlType))
 def test_a_marker_with_any_changed_byte_is_read_as_its_decoded_record_is(control_type: ControlType) -> None:
     def outcome(read):

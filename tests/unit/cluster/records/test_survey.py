@@ -109,6 +109,7 @@ def test_the_scan_matches_decoding_for_random_bytes(payload: bytes, record_count
     check(payload, record_count)
 
 
+@pytest.mark.long
 def test_the_scan_matches_decoding_for_every_byte_value_and_truncation() -> None:
     payload, record_count = payload_of([(NewRecord(b"k", b"vv", 7, (("h", b"1"), ("", None))), 3, 70)])
     for at in range(len(payload)):

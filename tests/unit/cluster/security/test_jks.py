@@ -69,6 +69,7 @@ def test_a_node_reads_jks_stores_without_the_trust_store_password(folder):
     assert found.chain.startswith(ALICE.chain)
 
 
+@pytest.mark.long
 @needs_keytool
 @pytest.mark.parametrize(
     ("file", "store_password", "key_password", "expected"),

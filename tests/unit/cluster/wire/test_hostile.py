@@ -33,6 +33,7 @@ def _places(data: bytes) -> range:
     return range(0, len(data), max(1, len(data) // _PLACES))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("cls", MESSAGES, ids=lambda cls: cls.__name__)
 def test_a_truncated_message_is_rejected(cls: type[Message]) -> None:
     for version in {cls.versions[0], cls.versions[-1]}:
@@ -43,6 +44,7 @@ def test_a_truncated_message_is_rejected(cls: type[Message]) -> None:
                 decode_message(cls, version, data[:cut])
 
 
+@pytest.mark.long
 def test_a_message_truncated_at_any_byte_is_rejected() -> None:
     for cls in (FetchRequest, FetchResponse, MetadataRequest, AlterConfigsRequest):
         for version in cls.versions:
@@ -106,6 +108,7 @@ def test_an_array_length_is_checked_against_the_minimum_element_size() -> None:
         decode_message(MetadataRequest, 9, nine_topics_in_seven_bytes)
 
 
+@pytest.mark.long
 def test_a_request_has_a_limited_number_of_elements_in_all_its_arrays() -> None:
     def with_elements(count):
         half = TopicPartitions(topic="orders", partitions=[0] * (REQUEST_ELEMENTS_MAX // 2))
@@ -117,6 +120,7 @@ def test_a_request_has_a_limited_number_of_elements_in_all_its_arrays() -> None:
         decode_message(ElectLeadersRequest, 2, with_elements(REQUEST_ELEMENTS_MAX + 1))
 
 
+@pytest.mark.long
 def test_a_response_has_no_limit_on_its_elements() -> None:
     partition = MetadataResponsePartition(replica_nodes=[0] * (REQUEST_ELEMENTS_MAX + 1))
     response = MetadataResponse(topics=[MetadataResponseTopic(name="orders", partitions=[partition])])

@@ -7,6 +7,7 @@ from cluster.wire.schema import Message
 from tests.unit.cluster.wire.samples import MESSAGES, random_messages
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("cls", MESSAGES, ids=lambda cls: cls.__name__)
 def test_every_version_round_trips(cls: type[Message]) -> None:
     for version in cls.versions:
@@ -16,6 +17,7 @@ def test_every_version_round_trips(cls: type[Message]) -> None:
             assert decode_message(cls, version, memoryview(bytearray(data))) == message
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("cls", MESSAGES, ids=lambda cls: cls.__name__)
 def test_a_message_of_defaults_can_be_sent_at_every_version(cls: type[Message]) -> None:
     for version in cls.versions:

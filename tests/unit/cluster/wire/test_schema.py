@@ -86,6 +86,7 @@ def test_an_unknown_api_is_named_by_its_key() -> None:
     assert api_name(999) == "ApiKey(999)"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("cls", MESSAGES, ids=lambda cls: cls.__name__)
 def test_schemas_are_consistent(cls: type[Message]) -> None:
     """Tags are unique and occur only in flexible versions. Only a nullable field may default to None."""

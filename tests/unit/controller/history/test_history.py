@@ -80,6 +80,7 @@ def test_the_history_survives_a_snapshot_and_starts_empty_from_one_of_an_earlier
     assert events(restored) == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("limit", "value"), [("EVENTS_MAX", 700), ("SIZE_BYTES_MAX", 8000)])
 def test_the_oldest_events_are_dropped_and_the_result_does_not_depend_on_queries(monkeypatch, limit, value):
     monkeypatch.setattr(store, limit, value)

@@ -69,6 +69,7 @@ def test_a_broken_stream_to_a_live_leader_causes_no_election() -> None:
     assert rig.voter(leader).role == (term, leader, True)
 
 
+@pytest.mark.long
 def test_a_minority_neither_raises_terms_nor_disturbs_when_it_returns() -> None:
     """Dissertation 9.6."""
     rig = Rig(3, 5)
@@ -252,6 +253,7 @@ def test_an_observer_grants_no_vote() -> None:
     assert rig.voter(wiped)._journal.voted_for is None
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(50))
 def test_two_empty_voters_do_not_bootstrap_while_another_voter_has_the_log(seed: int) -> None:
     """All three start together, and the empty voters have no local evidence of the earlier quorum."""

@@ -75,6 +75,7 @@ def test_a_reopened_journal_has_the_same_state() -> None:
     assert again.commit_index == 7
 
 
+@pytest.mark.long
 def test_a_file_truncated_at_any_byte_recovers_the_earlier_records_or_is_rejected() -> None:
     data, history = recorded(MemoryDisk())
     initial = history[0][0]
@@ -88,6 +89,7 @@ def test_a_file_truncated_at_any_byte_recovers_the_earlier_records_or_is_rejecte
             assert state(reopened(disk)) == expected_at(history, cut), f"cut at {cut}"
 
 
+@pytest.mark.long
 def test_any_flipped_byte_is_rejected_or_treated_as_a_torn_tail() -> None:
     data, history = recorded(MemoryDisk())
     refused = 0

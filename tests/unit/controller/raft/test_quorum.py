@@ -182,6 +182,7 @@ def test_a_voter_never_joins_a_quorum_that_was_bootstrapped_again_without_it(cap
     scenario(3, story)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("damage", [b"firsu", b"fir", b"", b"x" * 1000])
 @pytest.mark.parametrize("damaged", [(1,), (1, 2), (1, 2, 3)])
 def test_a_corrupt_founding_file_is_restored_without_reporting_a_foreign_quorum(caplog, damaged, damage):
@@ -219,6 +220,7 @@ async def propose_past_a_snapshot(cluster):
     return commands
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["journal", "snapshot"])
 def test_a_voter_with_a_damaged_file_keeps_it_aside_and_votes_only_after_it_has_copied_from_a_majority(name):
     async def story(cluster):
@@ -337,6 +339,7 @@ def test_without_a_majority_the_outcome_is_unknown_within_the_timeout() -> None:
     scenario(3, story)
 
 
+@pytest.mark.long
 def test_a_voter_without_a_majority_logs_the_unreachable_voters_and_why(caplog: pytest.LogCaptureFixture) -> None:
     def logged_lines() -> list[str]:
         return [text for record in caplog.records if "reach each other" in (text := record.getMessage())]
@@ -620,6 +623,7 @@ def test_a_voter_goes_on_if_removed_voters_start_a_new_cluster_with_their_old_li
     scenario(3, story)
 
 
+@pytest.mark.long
 def test_a_second_process_with_the_id_of_a_running_voter_is_refused(caplog):
     async def story(cluster):
         await grown_from_one(cluster)
@@ -762,6 +766,7 @@ def test_syncs_that_take_seconds_delay_commands_but_change_no_role(slow):
     scenario(3, story)
 
 
+@pytest.mark.long
 def test_a_snapshot_whose_encoding_takes_seconds_changes_no_role():
     encoded = []
 
@@ -819,6 +824,7 @@ def test_slow_voters_elect_a_leader():
     scenario(3, story)
 
 
+@pytest.mark.long
 def test_a_leader_whose_disk_hangs_gives_way():
     async def story(cluster):
         leader = await cluster.leader()

@@ -245,6 +245,7 @@ def test_an_acknowledgement_does_not_cause_later_entries_to_be_resent() -> None:
     assert repeated == []
 
 
+@pytest.mark.long
 def test_pipelined_appends_over_a_slow_network_never_shorten_a_log() -> None:
     rig = Rig(2)
     rig.latency_ms = (30, 40)
@@ -263,6 +264,7 @@ def test_pipelined_appends_over_a_slow_network_never_shorten_a_log() -> None:
     assert outcomes(rig) == ["ok"] * 300
 
 
+@pytest.mark.long
 def test_a_reset_connection_and_a_dead_leader_lose_nothing_acknowledged() -> None:
     """Entries in flight over a connection that breaks, a round trip longer than the heartbeat, then a crash."""
     for moment_ms in range(0, 400, 25):
@@ -285,6 +287,7 @@ def test_a_reset_connection_and_a_dead_leader_lose_nothing_acknowledged() -> Non
         rig.check_acknowledged()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("uncommitted", "committed", "size"), [(5, 200, 1024), (500, 600, 0)])
 def test_a_diverged_log_is_corrected_within_a_second(uncommitted: int, committed: int, size: int) -> None:
     """The library steps back one entry per heartbeat, and never finishes if there is much to send."""
@@ -394,6 +397,7 @@ def test_a_voter_that_is_far_behind_gets_the_snapshot_and_then_the_entries() -> 
     rig.check_acknowledged()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("power", [False, True])
 def test_a_crash_at_any_step_of_a_snapshot_install_loses_nothing(power: bool) -> None:
     for step in range(1, 16):

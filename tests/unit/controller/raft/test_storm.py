@@ -13,6 +13,7 @@ def test_no_fault_that_raft_allows_breaks_safety_or_prevents_agreement(seed: int
     assert sum(call.outcome == "ok" for call in rig.calls) > 0
 
 
+@pytest.mark.long
 def test_five_voters_survive_the_same_faults() -> None:
     storm(1, 30_000, size=5)
 
@@ -29,6 +30,7 @@ def test_without_the_sync_before_sending_a_power_loss_breaks_safety() -> None:
     assert violations >= 3, f"only {violations} of 10 seeds notice the missing barrier"
 
 
+@pytest.mark.long
 def test_the_same_seed_gives_the_same_run() -> None:
     first, second = storm(3, 5_000), storm(3, 5_000)
     assert first.checker.applied == second.checker.applied

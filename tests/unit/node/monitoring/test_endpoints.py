@@ -102,6 +102,7 @@ def test_an_unusable_metrics_address_is_refused(address):
         node_config(BrokerProperties.of({"blumfeld.metrics.listener": address}))
 
 
+@pytest.mark.long
 def test_the_roles_import_neither_an_http_server_nor_prometheus_client():
     code = "import sys, node.runtime.roles; print({'uvicorn', 'http.server', 'prometheus_client'} & set(sys.modules))"
     assert subprocess.check_output([sys.executable, "-c", code], text=True) == "set()\n"

@@ -166,6 +166,7 @@ def test_a_permanently_deleted_subject_begins_again_with_a_live_version(call):
     assert call("GET /subjects/s/versions") == [1]
 
 
+@pytest.mark.long
 def test_a_request_ends_at_its_cap_on_processor_time(call, monkeypatch):
     monkeypatch.setattr(app, "_PROCESSOR_TIME_S_MAX", 0.3)
     old = {"type": "object", "patternProperties": {"^(a+)+$": {}}}
@@ -229,6 +230,7 @@ def numbered(number):
     return json.dumps({"type": "record", "name": "R", "doc": str(number), "fields": []})
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["same", "s{}"])
 @pytest.mark.parametrize("fate", ["deleted", "never registered"])
 def test_the_parsed_schemas_of_absent_subjects_are_forgotten(call, parsed, fate, name):
@@ -250,6 +252,7 @@ def test_a_large_schema_is_not_parsed_again_for_each_new_subject(call, parsed):
     assert len(parsed) <= 3
 
 
+@pytest.mark.long
 def test_the_parsed_schemas_of_a_subject_stay_while_others_come_and_go(call, parsed):
     call("PUT /config/lasting", compatibility="FULL_TRANSITIVE")
     for number in range(30):

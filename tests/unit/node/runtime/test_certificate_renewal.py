@@ -83,6 +83,7 @@ def test_a_renewal_that_nodes_would_refuse_is_not_loaded(node, role, flaw, caplo
     assert in_use(source) == renewed
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("flaw", FLAWS)
 def test_ports_for_clients_take_what_clients_may_accept_unless_nodes_use_them_too(node, flaw):
     arguments, _, is_taken = FLAWS[flaw]
@@ -116,6 +117,7 @@ def test_a_broker_that_only_other_nodes_trust_is_warned_of_and_still_gets_its_re
     assert in_use(source) == renewed
 
 
+@pytest.mark.long
 def test_a_renewal_that_was_early_is_loaded_once_it_is_valid(node, caplog):
     now = datetime.now(UTC) - timedelta(hours=1)
     source = RenewableCertificates(node.stores, 1, lambda: now)

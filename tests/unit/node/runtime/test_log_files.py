@@ -2,9 +2,12 @@
 
 import os
 
+import pytest
+
 from node.runtime.log_files import SIZE_BYTES_MAX, rotate_if_full
 
 
+@pytest.mark.long
 def test_a_full_log_replaces_the_previous_one_and_its_writer_goes_on_at_the_start(tmp_path):
     file, previous = tmp_path / "node.log", tmp_path / "node.previous.log"
     with file.open("ab", buffering=0) as writer:

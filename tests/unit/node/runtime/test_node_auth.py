@@ -143,6 +143,7 @@ SECURED = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("values", SECURED.values(), ids=SECURED)
 def test_nodes_are_accepted_and_unauthenticated_callers_are_rejected(values):
     async def scenario():
@@ -263,6 +264,7 @@ def test_a_scram_password_that_was_changed_in_the_metadata_replaces_the_configur
     run(scenario)
 
 
+@pytest.mark.long
 def test_a_certificate_named_after_a_node_must_match_the_caller():
     def of(name, authority=AUTHORITY):
         return {"security.inter.broker.protocol": "SSL"} | certificate(name, (name, "127.0.0.1"), authority)
@@ -299,6 +301,7 @@ def test_the_node_wide_trust_store_does_not_widen_that_of_an_ssl_listener(server
     run(scenario)
 
 
+@pytest.mark.long
 def test_certificates_named_after_nodes_use_the_node_wide_trust_store_beside_a_listener_for_clients():
     def of(name, authority=AUTHORITY):
         return certificate(name, (name, "127.0.0.1"), authority) | {
@@ -315,6 +318,7 @@ def test_certificates_named_after_nodes_use_the_node_wide_trust_store_beside_a_l
     run(scenario)
 
 
+@pytest.mark.long
 def test_a_controller_rejects_an_initial_user_that_was_removed_from_the_metadata():
     def of(user, password):
         return login("SCRAM-SHA-512", user, password) | {
@@ -333,6 +337,7 @@ def test_a_controller_rejects_an_initial_user_that_was_removed_from_the_metadata
     run(scenario)
 
 
+@pytest.mark.long
 def test_stalled_tls_handshakes_do_not_lock_nodes_out(monkeypatch):
     monkeypatch.setattr(loop_net, "UNAUTHENTICATED_MAX", 2)
     hello = ssl.MemoryBIO()
@@ -357,6 +362,7 @@ def test_stalled_tls_handshakes_do_not_lock_nodes_out(monkeypatch):
     run(scenario)
 
 
+@pytest.mark.long
 def test_a_silent_connection_to_a_node_port_is_closed(monkeypatch):
     monkeypatch.setattr(Timeouts, "progress_ms", 10)
 
@@ -369,6 +375,7 @@ def test_a_silent_connection_to_a_node_port_is_closed(monkeypatch):
     run(scenario)
 
 
+@pytest.mark.long
 def test_the_host_in_a_certificate_is_checked_unless_that_is_switched_off():
     values = speaking("SSL") | certificate(hosts=("elsewhere.example",))
 

@@ -28,6 +28,7 @@ sys.exit(os.waitstatus_to_exitcode(os.waitpid(fork("child", main, parent_death_s
     assert subprocess.run([sys.executable, "-E", "-c", script], capture_output=True).returncode == 7
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("has_prctl", [True, False])
 def test_a_child_and_its_child_end_with_a_killed_parent(has_prctl):
     script = f"""

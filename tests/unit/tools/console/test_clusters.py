@@ -62,6 +62,7 @@ def test_a_wrong_name_is_explained_without_naming_the_clusters(client, path):
     assert client.get(path, headers={"host": "other.test"}).status_code == 403
 
 
+@pytest.mark.long
 def test_every_route_of_a_further_cluster_has_the_access_checks(client):
     for method, path in [*ROUTES, ("GET", "clusters")]:
         refused = [

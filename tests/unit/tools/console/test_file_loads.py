@@ -38,6 +38,7 @@ def run(path, data, size=2**19, prepare=lambda fake: None, topic="t", **argument
     return asyncio.run(main())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("size", [1, 7, 1000])
 @pytest.mark.parametrize(
     ("data", "arguments", "records"),

@@ -12,6 +12,7 @@ LIMIT = 8
 WHOLE = b"GET / HTTP/1.1\r\nHost: x\r\n\r\n"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "sent", [b"", b"GET / HT", WHOLE, WHOLE + b"GET", b"POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n1"]
 )

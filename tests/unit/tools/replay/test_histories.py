@@ -162,6 +162,7 @@ def note_as_redrive_did(it):
     it.fake.groups.groups[REDRIVE_GROUP] = FakeGroup(committed={TopicPartition("dlq", 0): (2, "")})
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("note", [note_as_replay_did, note_as_replay_to_origin_did, note_as_redrive_did])
 def test_the_notes_of_0_8_0_count_with_one_warning_and_then_hide_no_later_record(world, capsys, note):
     async def main():
@@ -231,6 +232,7 @@ def write_without_copy(it, offset, *own):
     it.log.append(build_batch([NewRecord(None, None, 1, (*headers, *own))]))
 
 
+@pytest.mark.long
 def test_a_deleted_original_fails_only_the_first_redrive_and_its_dead_letter_keeps_waiting(world, capsys):
     async def main():
         async with world() as it:

@@ -260,6 +260,7 @@ def test_an_exceeded_quota_withholds_the_records_but_keeps_the_session(tmp_path)
     assert contents(broker.ask(follow_up(session_id, 2), 12)) == {0: [0]}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(5))
 def test_a_consumer_with_a_session_sees_what_full_requests_would_return(tmp_path, seed):
     rng, broker, session = random.Random(seed), broker_with(tmp_path, partitions=4), FetchSession(partitions_min=1)

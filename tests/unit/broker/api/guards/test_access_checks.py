@@ -62,6 +62,7 @@ async def checks(broker, host):
     return dict(zip(NEEDS, map(_check, response.access_answer.checks), strict=True))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_open", ["false", "true"])
 @on_loop
 async def test_a_check_agrees_with_the_response_or_names_the_entries_for_hosts(tmp_path, is_open):

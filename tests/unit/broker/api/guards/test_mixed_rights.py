@@ -208,6 +208,7 @@ async def test_no_api_version_bypasses_its_guard(tmp_path):
     assert [key for key, outcomes in refused.items() if not any(outcomes)] == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("allowed_from", "denied_from", "counts"),
     [(HOST, None, True), ("10.0.0.0/8", "10.0.0.8", True), ("10.0.0.8", None, False), ("*", HOST, False)],

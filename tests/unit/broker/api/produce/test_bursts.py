@@ -131,6 +131,7 @@ async def test_a_rejected_burst_does_not_count_as_an_unknown_producers_first_att
     assert results(leader.client) == [(ErrorCode.NOT_ENOUGH_REPLICAS, -1)] * 4
 
 
+@pytest.mark.long
 @on_loop
 async def test_batches_over_the_combined_decompression_limit_are_appended_one_by_one(tmp_path):
     leader = Leader(tmp_path)
@@ -331,6 +332,7 @@ async def test_bursts_are_equivalent_for_every_pair_of_log_configs():
             assert await outcome((requests[0], b"".join(requests[1:])), config) == await outcome(requests, config)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("acks", [-1, 1])
 @pytest.mark.parametrize("is_synced", [False, True])
 @pytest.mark.parametrize("delay_ms", [0, 1, 999, 1000, 5000])

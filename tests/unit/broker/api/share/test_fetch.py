@@ -4,6 +4,8 @@ import subprocess
 import sys
 from dataclasses import replace
 
+import pytest
+
 from broker.requests.responses import RequestContext, await_response
 from cluster.errors import ErrorCode
 from cluster.ids import Uuid
@@ -90,6 +92,7 @@ async def test_an_upgraded_cluster_says_how_to_enable_share_groups(tmp_path):
     assert "feature update share.version 1" in response.error_message
 
 
+@pytest.mark.long
 def test_a_broker_starts_without_loading_the_delivery_of_share_groups():
     program = "import sys; from broker import server; print([name for name in sys.modules if 'broker.share' in name])"
     assert subprocess.check_output([sys.executable, "-c", program], text=True).strip() == "[]"

@@ -9,6 +9,7 @@ from tests.unit.broker.coordinator.groups.classic_rig import ShardClient
 DECIDED_BEFORE_THE_GROUP = ("sync without a protocol",)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("request_name", classic_table.REQUESTS)
 def test_a_request_is_answered_as_kafka_answers_it(request_name: str) -> None:
     """In each scene, the error code and the resulting group state match Kafka's."""

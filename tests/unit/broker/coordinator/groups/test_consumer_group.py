@@ -515,6 +515,7 @@ class TestLargeGroups:
         assert response.error_code == ErrorCode.INVALID_REQUEST
         assert not rig.log
 
+    @pytest.mark.long
     def test_members_that_expire_together_are_removed_in_batches_that_fit_the_log(self):
         rig = Rig({"a": 1}, batch_bytes_max=10_000)
         for number in range(200):

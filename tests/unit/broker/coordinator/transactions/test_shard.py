@@ -241,6 +241,7 @@ EPOCH_REQUESTS = [
 ]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("reloads", [False, True], ids=["one coordinator", "failovers"])
 @pytest.mark.parametrize("version", [0, 2])
 @pytest.mark.parametrize(("steps", "expected"), EPOCH_REQUESTS)

@@ -426,6 +426,7 @@ def test_a_cleaning_yields_often_and_requests_the_syncs_that_it_needs(broker: Br
     assert cleaning.completed
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("after", range(12))
 def test_a_truncation_stops_a_cleaning_at_any_step_and_nothing_comes_back(broker: Broker, after: int) -> None:
     for number in range(30):

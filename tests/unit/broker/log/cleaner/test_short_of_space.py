@@ -81,6 +81,7 @@ def test_a_segment_that_does_not_fit_and_has_no_garbage_counts_as_compacted(tmp_
     assert log.clean_end_offset == log.log_end_offset
 
 
+@pytest.mark.long
 def test_small_segments_that_grow_by_their_delete_horizon_are_not_merged_beyond_the_space(tmp_path):
     """A split would not help, because each of the segments is small."""
     log = Broker(tmp_path, config(segment_bytes=10**6, delete_retention_ms=10**8)).log

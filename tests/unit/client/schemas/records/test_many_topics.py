@@ -34,6 +34,7 @@ class Registry(SchemaRegistry):
         return self.find(self._id, subject)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("make", "value"),
     [

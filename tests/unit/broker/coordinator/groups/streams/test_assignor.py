@@ -33,6 +33,7 @@ def test_every_task_is_active_once_has_its_standbys_and_is_in_no_process_twice(b
     assert_balanced(result, counts)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("subtopologies", range(2, 7))
 @pytest.mark.parametrize("partitions", [1, 5, 24])
 def test_each_subtopology_is_balanced_after_starts_joins_and_losses(subtopologies, partitions):
