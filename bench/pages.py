@@ -22,10 +22,9 @@ def update(results: Results, table: Table, root: Path) -> list[Path]:
     summary = {each: row for each, row in rows.items() if each.in_readme or row is worst}
     bars = {each.label: row for each, row in rows.items() if row.is_warmed_up}
     manual, readme = root / "docs" / "performance.md", root / "README.md"
-    texts = {
-        manual: _filled(manual, table, f"{results.releases}; {results.setup}.\n\n{_table(results, rows)}"),
-        readme: _filled(readme, table, f"{results.releases}:\n\n{_table(results, summary)}"),
-    }
+    texts = {manual: _filled(manual, table, f"{results.releases}; {results.setup}.\n\n{_table(results, rows)}")}
+    if any(each.in_readme for each in rows):
+        texts[readme] = _filled(readme, table, f"{results.releases}:\n\n{_table(results, summary)}")
     if table.chart is not None:
         texts[manual.with_name(table.chart)] = plots.bars(bars)
     for page, text in texts.items():
@@ -48,5 +47,5 @@ def _table(results: Results, rows: Mapping[Published, Row]) -> str:
         ours, theirs = (f"{rounded(median(values))} {each.unit}" for values in (row.ours, row.theirs))
         if row.is_warmed_up and not results.is_warm(row.workload):
             theirs += " (still compiling)"
-        lines.append((each.label, ours, theirs, row.verdict))
+        lines.append((each.label, ours, theirs, row.verdict if each.has_ratio else ""))
     return "\n".join(f"| {' | '.join(line)} |" for line in lines)

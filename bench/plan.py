@@ -16,6 +16,8 @@ class Published(NamedTuple):
     label: str
     unit: str
     in_readme: bool = False
+    #: False if a ratio would only measure a timeout.
+    has_ratio: bool = True
 
 
 class Table(NamedTuple):
@@ -43,11 +45,12 @@ _MAIN_ROWS = (
         "pause of writes after their leader is killed; Kafka mostly waits for its 9 s lease",
         "s",
         in_readme=True,
+        has_ratio=False,
     ),
     Published("app-50-callers", "records_s", "50 clients that wait for each response", "records/s", in_readme=True),
     Published("app-1-caller", "records_s", "one client that waits for each response", "records/s"),
     Published("app-200b", "records_s", "writing records of 200 B", "records/s", in_readme=True),
-    Published("app-2kb", "records_s", "writing records of 2 KB", "records/s", in_readme=True),
+    Published("app-2kb", "records_s", "writing records of 2 KB", "records/s"),
     Published("large-records", "records_s", "writing records of 64 KB", "records/s"),
     Published("app-100-partitions", "records_s", "writing records of 200 B into 100 partitions", "records/s"),
     Published("acks-1", "records_s", "writing records of 200 B with acks=1", "records/s"),
@@ -61,10 +64,8 @@ _MAIN_ROWS = (
     Published("sustained-max", "table_mb", "sustained load: size of a compacted topic", "MB"),
 )
 _WHOLE_ROWS = (
-    Published("whole-commits", "operations_s", "20 groups commit after each record", "commits/s", in_readme=True),
-    Published(
-        "whole-jobs", "operation_p50_ms", "a transaction while ten exactly-once jobs run, p50", "ms", in_readme=True
-    ),
+    Published("whole-commits", "operations_s", "20 groups commit after each record", "commits/s"),
+    Published("whole-jobs", "operation_p50_ms", "a transaction while ten exactly-once jobs run, p50", "ms"),
     Published("whole-readers", "operation_p50_ms", "delivery to 40 readers of 200 records/s, p50", "ms"),
     Published("whole-requests", "operation_p50_ms", "a request and its reply through two topics, p50", "ms"),
     Published("whole-producers", "operations_s", "a new producer for each record", "records/s"),

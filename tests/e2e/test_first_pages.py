@@ -15,7 +15,7 @@ def run_page(page, directory, port):
     """Run the page's examples and return their output."""
     output = ""
     for language, example in re.findall(r"```(sh|python)\n(.*?)```", (ROOT / page).read_text(), re.DOTALL):
-        text = re.sub(r"^pip .*", "", example.replace("19092", str(port)), flags=re.MULTILINE)
+        text = re.sub(r"^.*pip install.*", "", example.replace("19092", str(port)), flags=re.MULTILINE)
         command = ("sh", "-ec") if language == "sh" else (sys.executable, "-c")
         text = text.replace("--detach", f"--detach --port {port}")
         output += run(directory, *command, text, KAFKA_BOOTSTRAP_SERVERS=f"127.0.0.1:{port}")
@@ -25,7 +25,7 @@ def run_page(page, directory, port):
 def test_the_examples_of_the_readme_and_the_client_page_run_in_order(tmp_path):
     port = free_ports(3)
     try:
-        assert run_page("README.md", tmp_path, port).splitlines().count("hello") == 2
+        assert run_page("README.md", tmp_path, port).splitlines().count("hello") == 1
         output = run_page("docs/client.md", tmp_path, port)
         assert re.search(r"^\d \d b'\w+'$", output, re.MULTILINE)
         assert "User:carol" in output

@@ -72,7 +72,7 @@ def test_the_manual_gets_all_rows_rounded_and_the_readme_gets_the_worst_too(root
     published = (
         Published("write-1k", "mb_s", "writing", "MB/s"),
         Published("read", "records_s", "reading", "records/s"),
-        Published("start", "silence_s", "pause", "s", in_readme=True),
+        Published("start", "silence_s", "pause", "s", in_readme=True, has_ratio=False),
     )
     manual, readme, chart = (each.read_text() for each in pages.update(found, Table("main", published, "a.svg"), root))
     assert manual.splitlines() == [
@@ -84,7 +84,7 @@ def test_the_manual_gets_all_rows_rounded_and_the_readme_gets_the_worst_too(root
         "| --- | --- | --- | --- |",
         "| writing | 400 MB/s | 80 MB/s | 5 times better |",
         "| reading | 2,000,000 records/s | 2,200,000 records/s (still compiling) | about equal |",
-        "| pause | 0.14 s | 9 s | 63 times better |",
+        "| pause | 0.14 s | 9 s |  |",
         pages.END,
         "behind",
     ]
