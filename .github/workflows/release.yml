@@ -33,3 +33,20 @@ jobs:
           name: blumfeld-${{ runner.os }}-${{ runner.arch }}
           path: dist/
           if-no-files-found: error
+
+  # Portable wheels for the Pythons that pyproject.toml lists.
+  wheels:
+    runs-on: ${{ matrix.system }}
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        system: [ubuntu-latest, ubuntu-24.04-arm, macos-latest]
+    steps:
+      - uses: actions/checkout@v4
+      - run: pipx run cibuildwheel==3.2.1 --output-dir dist
+      - uses: actions/upload-artifact@v4
+        with:
+          name: wheels-${{ runner.os }}-${{ runner.arch }}
+          path: dist/
+          if-no-files-found: error
