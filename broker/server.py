@@ -150,8 +150,7 @@ class BrokerServer:
         except WrongDirectory as error:
             raise StartRefused(f"log directory {self._config.log_dir}: {error}") from None
         self._logs = logs
-        deleted_records = DeletedRecords(logs.files, self._clock, process.properties)
-        deleted_records.start_watching()
+        DeletedRecords(logs.files, self._clock, process.properties).start_watching()
         load_logs(logs, process.configs, self._config.log_dir)
         identity = BrokerIdentity(
             broker_id=self._config.node_id,
@@ -166,7 +165,7 @@ class BrokerServer:
             founding_id=logs.meta.founding_id,
             setup=setup_of(self._config.properties),
         )
-        link = self._assemble(logs, deleted_records, identity)
+        link = self._assemble(logs, identity)
         link.start()
         if identity.setup is not None:
             process.spawner.spawn(register_setup(link, identity, self._clock), "setup")
@@ -235,7 +234,7 @@ class BrokerServer:
         assert config.inter_broker_listener is not None, "a broker without a node port has an inter-broker listener"
         return Endpoint(config.node_host, advertised[config.listeners.index(config.inter_broker_listener)].port)
 
-    def _assemble(self, logs: LogDir, deleted_records: DeletedRecords, identity: BrokerIdentity) -> ControllerLink:
+    def _assemble(self, logs: LogDir, identity: BrokerIdentity) -> ControllerLink:
         process = self._process
         replication = ReplicationParts(process, logs, identity, self._link_settings)
         self._replicas, self._link = replication.replicas, replication.link
@@ -248,7 +247,7 @@ class BrokerServer:
             restart=self._restart,
             stop_and_restart=self._stop_and_restart,
         )
-        self._maintenance = MaintenanceParts(process, replication, deleted_records, restarts)
+        self._maintenance = MaintenanceParts(process, replication, restarts)
         self._services = ServiceParts(
             process,
             self._listeners.connections,

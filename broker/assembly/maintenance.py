@@ -2,7 +2,6 @@
 
 from broker.assembly.process import BrokerProcess, Tasks
 from broker.assembly.replication import ReplicationParts
-from broker.maintenance.deleted_records import DeletedRecords
 from broker.maintenance.disk_restarts import DiskRestarts
 from broker.maintenance.erasure_exchange import ErasureExchange
 from broker.maintenance.full_disk import FullDisk
@@ -15,18 +14,11 @@ from cluster.metadata.releases import V0_9
 
 
 class MaintenanceParts:
-    def __init__(
-        self,
-        process: BrokerProcess,
-        replication: ReplicationParts,
-        deleted_records: DeletedRecords,
-        restarts: DiskRestarts,
-    ) -> None:
+    def __init__(self, process: BrokerProcess, replication: ReplicationParts, restarts: DiskRestarts) -> None:
         config, clock = process.config, process.clock
         logs, replicas, link, flusher = replication.logs, replication.replicas, replication.link, replication.flusher
         self._process = process
         self._replicas = replicas
-        self._deleted_records = deleted_records
         self._restarts = restarts
         self._segment_keeper = SegmentKeeper(logs.files, clock, self._deleted_segments_bytes_max)
         self._erasures = ErasureExchange(
@@ -61,8 +53,7 @@ class MaintenanceParts:
 
     def tasks(self) -> Tasks:
         yield from self.repair.tasks()
-        yield "deleted-records", self._deleted_records.run(lambda: self._process.storage.is_short_of_space)
-        yield "deleted-segments", self._segment_keeper.run()
+        yield "deleted-segments", self._segment_keeper.run(lambda: self._process.storage.is_short_of_space)
         yield "save-erasures", self._erasures.save()
         yield "read-erasures", self._erasures.read_others()
         yield "moved-logs", retire_moved_logs(self._replicas, self.repair.copies, self._process.clock)

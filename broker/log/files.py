@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import Final, NamedTuple
 
 from broker.log.deletion.deleted_segments import DeletedSegments
-from broker.log.deletion.set_aside import SetAside
+from broker.log.deletion.rescue import Rescue
 from cluster.seams import Disk, File, Job, ResultT, WouldBlock
 from cluster.storage import FULL
 
@@ -47,8 +47,8 @@ class FileCache:
         self.appended_bytes = 0
         #: Called at each append, while that policy waits for one.
         self.on_append: Callable[[], None] | None = None
-        self.deleted_segments = DeletedSegments()
-        self.set_aside = SetAside(disk, lambda: self.deleted_segments.size_bytes)
+        self.deleted_segments = DeletedSegments(disk)
+        self.rescue = Rescue(disk, lambda: self.deleted_segments.size_bytes)
         #: Called with a sentence about each deletion of records, and one about their copy if they needed one.
         self.on_deletion: Callable[[str, str], None] = lambda deletion, copy: None
 

@@ -1,24 +1,26 @@
-"""Keeps the segments that are set aside within their time and their space, and takes erased records out of them.
+"""Keeps set-aside segments and rescued records within their time and space, and takes erased records out of segments.
 
-Their age is the time for which a broker has run on the directory, because a wrong wall clock may be why they are there.
+The age of a segment is running time, because a wrong wall clock may be why the segment was set aside.
 """
 
 import logging
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import closing, suppress
 from functools import partial
 from typing import Final
 
 from broker.log.deletion.deleted_segments import (
+    HOUR_MS,
     RUNNING_TIME_FILE,
     DeletedSegment,
     list_segments,
     read_running_ms,
     sizes_of,
 )
-from broker.log.deletion.set_aside import CHUNK_BYTES
-from broker.log.deletion.surplus import FILES_MAX, DiskUsage, surplus
+from broker.log.deletion.notes import NOTES_FILE, forget_notes, read_notes, sync_notes
+from broker.log.deletion.rescue import CHUNK_BYTES, DIRECTORY, RescuedFile, list_rescued
+from broker.log.deletion.surplus import FILES_MAX, KEPT_MS, DiskUsage, surplus
 from broker.log.files import FileCache
 from broker.log.opening.remains import intact_batches
 from broker.log.storage.removal import rename_present, unlink_present
@@ -48,35 +50,83 @@ class SegmentKeeper:
         #: The sequence number of the erasures that are applied, and when to read the whole directory.
         self._sequence = 0
         self._due_ms = clock.now_ms()
-        self._has_failed = False
+        #: The running time at which old notes are removed next, or None without notes.
+        self._notes_due_ms: int | None = None
+        self._rescue = files.rescue
+        #: The size of each file of rescued records, oldest first, and the monotonic time at which it expires.
+        self._rescued: dict[RescuedFile, tuple[int, int]] = {}
+        #: The paths whose last check has failed.
+        self._failed: set[str] = set()
         with suppress(OSError):
             self._set_sizes(list_segments(disk))
-            segments.running_ms = read_running_ms(disk, self._sizes)
+            notes = read_notes(disk) if disk.is_dir(DELETED_SEGMENTS) else []
+            segments.running_ms = read_running_ms(disk, [*self._sizes, *notes])
+            self._notes_due_ms = 0 if notes else None
         segments.is_enabled, segments.wall_ms = lambda: bool(bytes_max()), clock.wall_ms
 
-    async def run(self) -> None:
+    async def run(self, is_short_of_space: Callable[[], bool] = bool) -> None:
         segments = self._segments
         while True:
             began_ms = self._clock.now_ms()
             await self._clock.sleep_ms(INTERVAL_MS)
-            try:
-                if self._sizes or segments.new_paths or self._has_failed:
-                    await self._check()
-                self._has_failed = False
-            except OSError as error:
+            if not await self._succeeds(DELETED_SEGMENTS, self._check_segments()):
                 # Space that cannot be freed must not count as free.
-                segments.size_bytes = 0
-                self._due_ms = began_ms
-                if not self._has_failed:
-                    log.warning(
-                        "the files in %s are not kept in order: %s", self._disk.full_path(DELETED_SEGMENTS), error
-                    )
-                self._has_failed = True
+                segments.size_bytes, self._due_ms = 0, began_ms
+            await self._succeeds(NOTES_FILE, self._check_notes())
+            if not await self._succeeds(DIRECTORY, self._check_rescued(is_short_of_space=is_short_of_space())):
+                self._rescue.has_new_files = True
             segments.running_ms += min(self._clock.now_ms() - began_ms, _PAUSE_MS_MAX)
 
-    async def _check(self) -> None:
+    async def _succeeds(self, path: str, check: Awaitable[None]) -> bool:
+        try:
+            await check
+            self._failed.discard(path)
+        except OSError as error:
+            if path not in self._failed:
+                log.warning("%s is not kept in order: %s", self._disk.full_path(path), error)
+            self._failed.add(path)
+        return path not in self._failed
+
+    async def _check_rescued(self, *, is_short_of_space: bool) -> None:
+        disk, rescue, now_ms = self._disk, self._rescue, self._clock.now_ms()
+        if rescue.has_new_files:
+            rescue.has_new_files = False
+            sizes, known, self._rescued = await disk.start(partial(list_rescued, disk)).wait(), self._rescued, {}
+            for file, size in sizes.items():
+                # The wall clock counts once for each file, so that a later jump of that clock removes nothing.
+                age_ms = max(self._clock.wall_ms() - file.wall_ms, 0)
+                self._rescued[file] = size, known[file][1] if file in known else now_ms + rescue.kept_ms - age_ms
+        excess_bytes = sum(size for size, _ in self._rescued.values()) - (0 if is_short_of_space else rescue.bytes_max)
+        for file, (size, expiry_ms) in tuple(self._rescued.items()):
+            if (is_expired := expiry_ms <= now_ms) or excess_bytes > 0 or len(self._rescued) > FILES_MAX:
+                await disk.start(partial(unlink_present, disk, [file.path])).wait()
+                cause = "it is older than blumfeld.deleted.records.ms" if is_expired else "its space is needed"
+                log.info("%s is removed, because %s", disk.full_path(file.path), cause)
+                del self._rescued[file]
+                excess_bytes -= size
+
+    async def _check_notes(self) -> None:
+        disk, segments = self._disk, self._segments
+        segments.write_notes()
+        # Undo also reads the noted records that are still in a living segment.
+        segments.erasures.may_be_outdated |= self._notes_due_ms is not None
+        if segments.has_new_notes:
+            segments.has_new_notes = False
+            if self._notes_due_ms is None:
+                self._notes_due_ms = segments.running_ms + HOUR_MS
+            # Wait for the appends. The sync itself must not hold up the other changes of files.
+            await disk.start_in_order(lambda: None).wait()
+            await disk.start(partial(sync_notes, disk)).wait()
+        if self._notes_due_ms is not None and self._notes_due_ms <= segments.running_ms and segments.is_enabled():
+            self._notes_due_ms = segments.running_ms + HOUR_MS
+            if not await disk.start_in_order(partial(forget_notes, disk, segments.running_ms - KEPT_MS)).wait():
+                self._notes_due_ms = None
+
+    async def _check_segments(self) -> None:
         """Look at all files only once a minute, or if some must go. There may be thousands."""
         disk, segments = self._disk, self._segments
+        if not (self._sizes or segments.new_paths or DELETED_SEGMENTS in self._failed):
+            return
         paths, segments.new_paths = segments.new_paths, []
         if is_due := self._clock.now_ms() >= self._due_ms:
             self._due_ms = self._clock.now_ms() + SAVE_MS

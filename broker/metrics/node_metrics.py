@@ -49,6 +49,11 @@ def replica_metrics(replicas: ReplicaManager) -> Iterator[Metric]:
     yield Metric("kafka_log_log_size", "gauge", "Bytes in a replica's log.", _PARTITION_LABELS, sizes)
     yield gauge("blumfeld_log_size_bytes", "Bytes in all logs of this broker.", sum(size for _, _, size in sizes))
     yield gauge(
+        "blumfeld_set_aside_bytes",
+        "Bytes in deleted segments, which give way to other data.",
+        replicas.set_aside_bytes(),
+    )
+    yield gauge(
         "blumfeld_disk_full", "1 while this broker refuses appends for lack of space.", int(replicas.is_disk_full)
     )
 

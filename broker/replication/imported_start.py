@@ -26,7 +26,7 @@ def on_leading(log: PartitionLog, image: PartitionImage) -> None:
 
 
 def trust(log: PartitionLog) -> None:
-    """Apply the claim, and set the records below it aside. Blocks."""
+    """Apply the claim, and rescue the records below it. Blocks."""
     if (offset := log.unconfirmed_start_offset) > log.log_end_offset:
         waiting(partial(delete.all_records, log, offset, ImportedStart()))
     else:

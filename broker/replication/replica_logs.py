@@ -1,4 +1,4 @@
-"""Opens the log of each new replica, and deletes or sets aside the log of each former one."""
+"""Opens the log of each new replica, and deletes the log of each former one or keeps it as a stray log."""
 
 import logging
 from collections.abc import Iterable
@@ -124,14 +124,16 @@ class ReplicaLogs:
 
     # Removing.
 
-    def remove(self, replica: RemovedReplica, partition: Partition | None, topic: TopicImage | None) -> None:
+    def remove(
+        self, replica: RemovedReplica, partition: Partition | None, topic: TopicImage | None, *, has_lease: bool
+    ) -> None:
         """`partition` is the replica if it was open, and `topic` its topic in the image before."""
         image, name = self._metadata.image, TopicPartition(replica.topic, replica.partition)
         self.offline.pop(replica.topic_id_partition, None)
         if partition is not None and _has_moved(image, partition.log) and not self._was_in_sync(image, partition):
             self.moved[partition.log] = None
         else:
-            self._retire(image, name, replica.topic_id, 0 if topic is None else len(topic.partitions))
+            self._retire(image, name, replica.topic_id, topic, has_lease=has_lease)
 
     def _was_in_sync(self, image: MetadataImage, partition: Partition) -> bool:
         """Return whether a replica was in the ISR until the move that has removed it, which takes one leader epoch."""
@@ -144,17 +146,26 @@ class ReplicaLogs:
         )
 
     def _retire(
-        self, image: MetadataImage, name: TopicPartition, known_id: Uuid = ZERO_UUID, partition_count: int = 0
+        self,
+        image: MetadataImage,
+        name: TopicPartition,
+        known_id: Uuid = ZERO_UUID,
+        topic: TopicImage | None = None,
+        *,
+        has_lease: bool = False,
     ) -> None:
         """Delete the log of `name` if the metadata allows that, and else keep it as a stray log.
 
-        `known_id` is the topic id to use if an imported log does not have one.
+        `known_id` is the topic id to use if an imported log does not have one. `topic` is from the image before.
         """
         if (retired := self._logs.logs.get(name)) is None:
             return
         self.moved.pop(retired, None)
         topic_id = known_id if retired.topic_id == ZERO_UUID else retired.topic_id
-        if (reason := reasons.NoLongerReplica(image, topic_id, self._broker_id, partition_count)).allows(retired):
+        count, state = (0, None) if topic is None else (len(topic.partitions), topic.partitions[name.partition])
+        if (reason := reasons.NoLongerReplica(image, topic_id, self._broker_id, count, state, has_lease)).allows(
+            retired
+        ):
             delete.whole_log(self._logs, retired, reason)
         else:
             _log_stray(name, self._logs.move_to_stray(name))
@@ -192,8 +203,11 @@ class ReplicaLogs:
                 self._logs.disk.full_path(str(name)),
             )
 
+    def set_aside_bytes(self) -> int:
+        return self._logs.files.deleted_segments.size_bytes
+
     def strays(self) -> list[str]:
-        """Return the directories of logs that were set aside because they are not in the metadata."""
+        """Return the directories of stray logs, which are not in the metadata."""
         return sorted(directory for directory in self._logs.strays.values() if self._logs.disk.exists(directory))
 
 

@@ -23,6 +23,9 @@ def health_text(health: Health) -> str:
         *(f"  not checked: {subject}" for subject in unchecked),
         table(("BROKER", "ADDRESS", "RACK", "LEADS", "HOLDS", "SIZE", "FREE"), _broker_rows(health)),
     ]
+    sizes_aside = {each.node_id: health.set_aside_bytes(each.node_id) for each in health.cluster.brokers}
+    if aside := [f"{format_size(size)} on broker {node_id}" for node_id, size in sizes_aside.items() if size]:
+        lines.append(f"set aside for salvage undo, and freed when the space is needed: {', '.join(aside)}")
     controllers = [(str(voter.node_id), str(voter.endpoint or "-"), state) for voter, state in health.controllers()]
     if controllers:
         lines.append(table(("CONTROLLER", "ADDRESS", "STATE"), controllers))
@@ -51,6 +54,7 @@ def health_json(health: Health) -> dict[str, Any]:
                 "leads": health.leader_count(broker.node_id),
                 "holds": health.replica_count(broker.node_id),
                 "size_bytes": health.size_bytes(broker.node_id),
+                "set_aside_bytes": health.set_aside_bytes(broker.node_id),
                 "free_bytes": health.free_bytes(broker.node_id),
             }
             for broker in health.cluster.brokers

@@ -51,14 +51,14 @@ def salvage() -> None:
       blumfeld salvage metadata lab/node-1/data lab/node-2/data --node 2
       blumfeld topic elect orders --unclean               if no in-sync replica is left
     \b
-    The other nodes have formed a new cluster that you want to keep: set this node's logs aside so it can join.
+    The other nodes have formed a new cluster that you want to keep: let this node join, with its logs as stray logs.
       blumfeld salvage aside lab/node-1/data
     \b
     No node has the metadata for some logs: reset the node, create the topics and write the records back.
       blumfeld salvage aside data
       blumfeld salvage records data
     \b
-    An unclean election or topic give-up has removed records: print those that the broker has set aside.
+    An unclean election or topic give-up has removed records: print those that the broker has rescued.
       blumfeld salvage read data/deleted-records/orders-0.*
 
     Only the records on this disk are salvaged. For those of tiered topics in the object store: blumfeld restore --help
@@ -91,7 +91,10 @@ def undo(topic: str, directories: tuple[Path, ...], new_topic: str | None, topic
     """Write the committed records of TOPIC that salvage list shows into a new topic.
 
     The records keep their partitions, offsets, keys, headers and timestamps, and the new topic has no retention. Run
-    the command again to resume it, or on another machine to add its partitions. It fails if it has left anything out.
+    the command again to resume it, or on another machine to add its partitions.
+
+    The command first prints its plan: the deleted offsets of each partition, the copy that has them, and the space
+    needed. It fails unless the result equals the plan, and writes nothing that would displace set-aside segments.
 
     \b
       blumfeld salvage undo orders
@@ -140,7 +143,7 @@ def aside(data: Path) -> None:
 
     with _reporting_errors(), stopped_node(data) as disk:
         for name in reset_node(disk):
-            click.echo(f"set aside  {name}")
+            click.echo(f"kept as  {name}")
     click.echo("this node will now start as a new node")
 
 
@@ -149,7 +152,7 @@ def aside(data: Path) -> None:
 @click.option("-t", "--topic", "topics", multiple=True, help="Only logs of this topic; may be repeated.")
 @target_options
 def records(data: Path, topics: tuple[str, ...], target: Target) -> None:
-    """Write the records of logs that were set aside into topics again.
+    """Write the records of stray logs into topics again.
 
     Each partition gets its committed records at their offsets. Run the command again to resume it, or to add the end
     of another node's longer copy. It reads past damage, and fails if it has left anything out.
@@ -167,7 +170,7 @@ def records(data: Path, topics: tuple[str, ...], target: Target) -> None:
 @click.option("-f", "--format", "template", metavar="TEXT", help=r"As for blumfeld consume.  [default: %s\n]")
 @click.option("--json", "as_json", is_flag=True, help="A line of JSON for each record.")
 def read(files: tuple[Path, ...], template: str | None, as_json: bool) -> None:
-    """Print the records in files of DATA/deleted-records. The node may be running.
+    """Print the rescued records in files of DATA/deleted-records. The node may be running.
 
     A broker copies records there before a truncation or topic give-up removes them. They include records that were
     never acknowledged, and records of transactions that were never committed.

@@ -24,7 +24,7 @@ async def restore_records(target: Target, disk: Disk, topics: Collection[str]) -
     """Write back each stray log, or only those of `topics` if given. Raises CommandFailed if anything is left out."""
     strays = [log for log in stored_logs(disk) if log.is_stray and (not topics or log.partition.topic in topics)]
     if (absent := set(topics) - {log.partition.topic for log in strays}) or not strays:
-        raise CommandFailed("no logs were set aside here" + (f" for {', '.join(sorted(absent))}" if absent else ""))
+        raise CommandFailed("there are no stray logs here" + (f" for {', '.join(sorted(absent))}" if absent else ""))
     for topic in sorted({log.partition.topic for log in strays}.intersection(INTERNAL_TOPICS)):
         echo(f"{topic}: skipped, internal topic")
     logs, incomplete = [log for log in strays if log.partition.topic not in INTERNAL_TOPICS], 0

@@ -58,13 +58,19 @@ class _Progress:
             echo(text, err=True)
 
 
+async def run_steps(subject: str, steps: Iterable[None]) -> None:
+    """Run a survey that yields after each batch, and show its progress."""
+    progress = _Progress()
+    for number, _ in enumerate(steps):
+        if not number % _STEP_BATCHES:
+            progress.show(f"{subject}: {number:,} batches checked")
+            await asyncio.sleep(0)
+
+
 async def send_committed(admin: BackupAdmin, log: SalvagedLog, key: TopicPartition, topic_id: Uuid) -> Outcome:
     """Send all batches. The leader compares those that it has, and appends the rest. Raises KafkaError."""
     committed, sent, progress = CommittedBatches(log), _Sent(), _Progress()
-    for number, _ in enumerate(committed.survey()):
-        if not number % _STEP_BATCHES:
-            progress.show(f"{key}: {number:,} batches checked")
-            await asyncio.sleep(0)
+    await run_steps(str(key), committed.survey())
     # The leader deletes the records below the start offset that it is sent, and an earlier run may have written some.
     first, end = [(await admin.offsets_at([key], at))[key].offset for at in (EARLIEST, LATEST)]
     start_offset = log.start_offset if first == end else 0

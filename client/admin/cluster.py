@@ -103,6 +103,8 @@ class LogDir:
     strays: tuple[str, ...] = ()
     #: Why the broker has no log for some of its replicas. Empty if it has all, and from Apache Kafka.
     offline_problem: str = ""
+    #: The size of the deleted segments that are set aside, and give way to other data. None before Blumfeld 0.10.0.
+    set_aside_bytes: int | None = None
     #: Only Blumfeld reports damage.
     damage: tuple[DamagedOffsets, ...] = ()
     #: The logs of partitions without a leader. Only clusters whose unclean elections compare logs report these.
@@ -345,6 +347,7 @@ def _log_dirs(response: DescribeLogDirsResponse, node_id: int, sent_ms: int, rec
                 for topic in result.topics
                 for replica in topic.partitions
             },
+            set_aside_bytes=None if result.set_aside_bytes < 0 else result.set_aside_bytes,
             is_hung=result.is_hung,
             clock_offset_ms=None if (at_ms := result.wall_ms) < 0 else at_ms - min(max(at_ms, sent_ms), received_ms),
             certificate=result.certificate,

@@ -222,6 +222,11 @@ class Health:
             return None
         return sum(replica.size_bytes for each in dirs for replica in each.replicas.values())
 
+    def set_aside_bytes(self, node_id: int) -> int | None:
+        """Return the size of the deleted segments that the broker has set aside, or None if unknown."""
+        dirs = self.log_dirs.get(node_id, [])
+        return None if isinstance(dirs, KafkaError) else next((each.set_aside_bytes for each in dirs), None)
+
     def free_bytes(self, node_id: int) -> int | None:
         """Return the free space on the broker's fullest disk, or None if unknown."""
         dirs = self.log_dirs.get(node_id, [])

@@ -124,6 +124,7 @@ MOVED: Final = {
     "broker.log.unread": "broker.log.file_records",
     "broker.log.unsynced": "broker.log.storage.unsynced",
     "broker.log.validator": "broker.log.append.validator",
+    "broker.log.deletion.set_aside": "broker.log.deletion.rescue",
     "broker.log_keeper": "broker.maintenance.log_maintenance",
     "broker.login_desk": "broker.network.sasl_session",
     "broker.logins": "broker.network.sasl_setup",

@@ -112,7 +112,10 @@ groups:
           summary: "A replica that was not in sync became leader, so records may be lost. See: blumfeld explain"
 
       - alert: BlumfeldDiskAlmostFull
-        expr: blumfeld_disk_free_bytes{job="blumfeld"} / blumfeld_disk_size_bytes{job="blumfeld"} < 0.1
+        # Set-aside segments give way to other data. A node without a broker has no such series.
+        expr: >-
+          (blumfeld_disk_free_bytes{job="blumfeld"} + blumfeld_set_aside_bytes{job="blumfeld"} or blumfeld_disk_free_bytes{job="blumfeld"})
+          / blumfeld_disk_size_bytes{job="blumfeld"} < 0.1
         for: 5m
         labels: {severity: warning}
         annotations:

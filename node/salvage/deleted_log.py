@@ -1,25 +1,24 @@
-"""Reads the segments that brokers have set aside as one log for each partition. No file changes, and all calls block.
+"""Plans the undo of each partition: which offsets were deleted, and which copy has them. All calls block.
 
-Replicas roll and remove their segments at different offsets, so the batches of all copies are merged by offset.
+The offsets come from the brokers' notes and from the living topic, and not from the segments that are left. One copy is
+read. Another stands in for its missing offsets only if both have the same leader epochs and neither is compacted:
+batches from before a compaction and from after it can add up to a state that no replica ever had.
 """
 
-import heapq
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import closing, suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from broker.log import names
-from broker.log.deletion import erasures
-from broker.log.deletion.deleted_segments import DeletedSegment, list_segments, read_running_ms
-from broker.log.deletion.surplus import KEPT_MS
 from broker.log.opening import importer
 from broker.log.opening.remains import intact_batches
 from broker.log.storage.steps import Batch
-from cluster.ids import TopicIdPartition
+from cluster.ids import TopicIdPartition, TopicPartition, Uuid
 from cluster.records.record import ControlType, read_end_txn_marker
-from cluster.seams import Disk, File
-from cluster.storage import DELETED_SEGMENTS, read_optional_file
+from cluster.seams import Disk
+from cluster.storage import DELETED_SEGMENTS
+from node.salvage.deleted_copy import NO_END, Copy, copies_in, read_erasures
 from node.salvage.scratch_disk import ReadOnlyDisk
 from node.salvage.stray_log import Unavailable
 
@@ -27,24 +26,9 @@ from node.salvage.stray_log import Unavailable
 _PLACES: Final = ("", "*/", "*/*/", "*/*/*/")
 
 
-class StoredSegment(NamedTuple):
-    disk: Disk
-    path: str
-    #: Without the offsets that any of the brokers knows as erased.
-    name: DeletedSegment
-    size_bytes: int
-    #: The running time after which its broker removes it.
-    remaining_ms: int
-
-
-class _Item(NamedTuple):
-    """Offsets that one copy has intact. Without a batch, compaction has removed their records."""
-
-    first_offset: int
-    next_offset: int
-    batch: Batch | None
-    segment: DeletedSegment
-    disk: Disk
+class Source(NamedTuple):
+    offsets: range
+    copy: Copy
 
 
 def find_log_directories(directories: Iterable[Path]) -> list[Path]:
@@ -60,60 +44,131 @@ def find_log_directories(directories: Iterable[Path]) -> list[Path]:
 
 
 def deleted_logs(log_directories: Iterable[Path]) -> list["DeletedLog"]:
-    """Return what is set aside, sorted by partition."""
-    disks, erased = [ReadOnlyDisk(str(each)) for each in log_directories], dict[TopicIdPartition, int]()
-    for disk in disks:
-        for key, offset in erasures.parse_erasures(
-            read_optional_file(disk, erasures.FILE, erasures.FILE_BYTES_MAX) or b""
-        ):
-            erased[key] = max(offset, erased.get(key, 0))
-    found: dict[TopicIdPartition, list[StoredSegment]] = {}
-    for disk in disks:
-        sizes = list_segments(disk)
-        running_ms = read_running_ms(disk, sizes)
-        for each in sorted(sizes, key=lambda segment: segment.base_offset):
-            if (name := each.starting_at(erased.get(each.key, 0))) is not None:
-                stored = StoredSegment(disk, each.path, name, sizes[each], each.running_ms + KEPT_MS - running_ms)
-                found.setdefault(each.key, []).append(stored)
-    return sorted((DeletedLog(segments, disks) for segments in found.values()), key=lambda log: log.partition)
+    return Deletions(log_directories).logs()
+
+
+class Deletions:
+    """What some log directories know of deleted records."""
+
+    def __init__(self, log_directories: Iterable[Path]) -> None:
+        disks = [ReadOnlyDisk(str(each)) for each in log_directories]
+        # The highest offset of each partition comes last.
+        self._erased = dict(sorted(each for disk in disks for each in read_erasures(disk)))
+        self.copies: dict[TopicIdPartition, list[Copy]] = {}
+        for disk in disks:
+            for key, copy in copies_in(disk, self._erased).items():
+                self.copies.setdefault(key, []).append(copy)
+
+    def logs(self) -> list["DeletedLog"]:
+        """Return the partitions that have segments, sorted."""
+        logs = []
+        for key, copies in self.copies.items():
+            if partitions := [each.name.partition for copy in copies for each in copy.segments]:
+                logs.append(self.log(max(partitions, key=lambda each: len(each.topic)), key.topic_id))
+        return sorted(logs, key=lambda log: log.partition)
+
+    def log(self, partition: TopicPartition, topic_id: Uuid, living_start_offset: int | None = None) -> "DeletedLog":
+        key = TopicIdPartition(topic_id, partition.partition)
+        return DeletedLog(partition, topic_id, self.copies.get(key, []), self._erased.get(key, 0), living_start_offset)
 
 
 class DeletedLog:
-    """The `SalvagedLog` of one partition. The segments of each disk are in order. `disks` may have the living log."""
+    """The `SalvagedLog` of one partition. Call `plan` before `read`."""
 
-    def __init__(self, segments: Sequence[StoredSegment], disks: Sequence[Disk]) -> None:
-        self.segments = segments
-        self._disks = disks
-        self.topic_id = segments[0].name.topic_id
-        self.partition = max((each.name.partition for each in segments), key=lambda partition: len(partition.topic))
-        self.start_offset = min(each.name.first_offset for each in segments)
-        committed = (each.name for each in segments if each.name.first_offset < each.name.committed_offset)
-        #: The end of the offsets that a replica knew as committed, and the end of all offsets.
-        self.end_offset = max((each.committed_offset for each in committed), default=self.start_offset)
-        self.next_offset = max(each.name.next_offset for each in segments)
+    def __init__(
+        self,
+        partition: TopicPartition,
+        topic_id: Uuid,
+        copies: Sequence[Copy],
+        erased_offset: int,
+        living_start_offset: int | None,
+    ) -> None:
+        self.partition = partition
+        self.topic_id = topic_id
+        self.copies = copies
+        self.segments = [each for copy in copies for each in copy.segments]
+        self.erased_offset = erased_offset
+        self.living_start_offset = living_start_offset
+        #: Set by `plan`: the deleted offsets, the following ones that may have been committed, and what to read.
+        self.offsets = self.uncommitted = range(0)
+        self.sources: list[Source] = []
+        self.start_offset = 0
 
     @property
-    def copies(self) -> list[list[StoredSegment]]:
-        by_disk = ([each for each in self.segments if each.disk is disk] for disk in self._disks)
-        return [segments for segments in by_disk if segments]
+    def missing(self) -> list[range]:
+        starts = [self.offsets.start, *(each.offsets.stop for each in self.sources)]
+        stops = [*(each.offsets.start for each in self.sources), self.offsets.stop]
+        return list(filter(None, map(range, starts, stops)))
+
+    @property
+    def copies_read(self) -> list[Copy]:
+        return list(dict.fromkeys(each.copy for each in self.sources))
+
+    @property
+    def size_bytes(self) -> int:
+        """An upper bound of what `read` yields."""
+        return sum(each.size_bytes for each in self.copies_read)
+
+    def plan(self) -> Iterator[None]:
+        """Read all copies, and choose among them. Call this once. Yields after each batch."""
+        if not self.copies:
+            return
+        for copy in self.copies:
+            yield from copy.survey()
+        newest = max(self.copies, key=lambda each: (each.was_in_sync_at_deletion, each.last_epoch, each.size_bytes))
+        limits = {each: _agreed_end_offset(each, newest) for each in self.copies}
+        self.uncommitted = self._end([each for each in self.copies if limits[each] == NO_END])
+        self.offsets = range(min(self._first_offset(), self.uncommitted.start), self.uncommitted.start)
+        usable = {
+            each: _within(each.intact, range(self.offsets.start, min(self.offsets.stop, limit)))
+            for each, limit in limits.items()
+        }
+        ranked = sorted(
+            filter(usable.__getitem__, self.copies),
+            key=lambda each: (-usable[each][-1].stop, -sum(map(len, usable[each])), -each.size_bytes),
+        )
+        for copy in ranked:
+            if copy is ranked[0] or not (copy.is_compacted or ranked[0].is_compacted):
+                self.sources += [Source(each, copy) for hole in self.missing for each in _within(usable[copy], hole)]
+                self.sources.sort(key=lambda each: each.offsets.start)
+        self.start_offset = self.sources[0].offsets.start if self.sources else self.offsets.stop
+
+    def _first_offset(self) -> int:
+        """A replica that was behind cannot tell when the records were deleted, so it counts only without another."""
+        in_sync = [copy for copy in self.copies if copy.notes and all(each.was_in_sync for each in copy.notes)]
+        offsets = [NO_END]
+        for copy in in_sync or self.copies:
+            offsets += [each.first_offset for each in copy.notes]
+            offsets += [each.name.first_offset for each in copy.segments]
+            offsets += [copy.living.start_offset] if copy.living else []
+        return max(min(offsets), self.erased_offset)
+
+    def _end(self, copies: Sequence[Copy]) -> range:
+        """Return the offsets that follow the committed ones, and that another replica may have known as committed."""
+        if self.living_start_offset is not None:
+            return range(self.living_start_offset, self.living_start_offset)
+        notes = [each.last_note for each in self.copies if each.last_note]
+        if in_sync := [each for each in notes if each.was_in_sync]:
+            return range(max(each.high_watermark for each in in_sync), min(each.log_end_offset for each in in_sync))
+        ends = [(each.high_watermark, each.log_end_offset) for each in notes]
+        for segment in (each for copy in copies for each in copy.segments):
+            name = segment.name
+            committed_offset = name.committed_offset if name.first_offset < name.committed_offset else 0
+            ends.append((committed_offset, name.next_offset if segment.is_set_aside else 0))
+        return range(max((each for each, _ in ends), default=0), max((each for _, each in ends), default=0))
 
     def read(self) -> Iterator[Batch | Unavailable]:
-        """Yield each committed batch once, and the offsets that no copy has."""
-        known_offset = offset = self.start_offset
-        epoch, disk = -1, None
+        """Yield each committed batch once, and the deleted offsets that the sources do not have."""
+        known_offset = offset = self.offsets.start
         #: For each open transaction, when the segment with its first batch was set aside.
         open_since: dict[int, int] = {}
-        for item in heapq.merge(*map(_read_copy, self.copies), key=_order):
+        for item in (each for offsets, copy in self.sources for each in copy.read(offsets)):
             if item.first_offset > known_offset:
                 yield Unavailable(known_offset, item.first_offset)
-            known_offset = max(known_offset, item.next_offset)
+            known_offset = item.next_offset
             if item.batch is None or item.first_offset < offset:
                 continue
             header = item.batch.header
-            # A replica that has missed an unclean election has other batches, of an older epoch. Within one copy, an
-            # epoch falls only if it is corrupt: no checksum covers it.
-            if header.leader_epoch < epoch and item.disk is not disk:
-                continue
             if item.first_offset > offset and any(each != item.segment.running_ms for each in open_since.values()):
                 # Compaction removes the marker of a transaction whose records retention has removed.
                 yield Unavailable(offset, offset)
@@ -122,11 +177,11 @@ class DeletedLog:
                 open_since.pop(header.producer_id, None)
             elif header.is_transactional:
                 open_since.setdefault(header.producer_id, item.segment.running_ms)
-            offset, epoch, disk = header.next_offset, header.leader_epoch, item.disk
+            offset = header.next_offset
             yield item.batch
-        if offset < self.end_offset:
+        if offset < self.offsets.stop:
             # Even without a loss, the offsets after the last batch may have held a marker.
-            yield Unavailable(known_offset, self.end_offset)
+            yield Unavailable(known_offset, self.offsets.stop)
 
     def is_committed(self, producer_id: int, offset: int) -> bool | None:
         """The indexes of transactions are not set aside."""
@@ -135,7 +190,7 @@ class DeletedLog:
     def later_outcomes(self, producer_ids: Collection[int]) -> dict[int, bool]:
         """Find the markers in the part of the log that retention has left."""
         outcomes: dict[int, bool] = {}
-        for disk in self._disks:
+        for disk in (each.disk for each in self.copies):
             # The log may be deleted meanwhile.
             with suppress(FileNotFoundError):
                 for header, data, _ in self._living_batches(disk) if len(outcomes) < len(producer_ids) else ():
@@ -148,7 +203,7 @@ class DeletedLog:
 
     def _living_batches(self, disk: Disk) -> Iterator[Batch]:
         """Yield the batches from the end offset on, up to the first gap, which may have held a marker."""
-        directory, offset = names.partition_directory(self.partition), self.end_offset
+        directory, offset = names.partition_directory(self.partition), self.offsets.stop
         if importer.read_topic_id(disk, directory) != self.topic_id:
             return
         parsed = filter(None, map(names.parse_segment_file, disk.listdir(directory)))
@@ -163,31 +218,14 @@ class DeletedLog:
                         yield batch
 
 
-def _order(item: _Item) -> tuple[int, int, int]:
-    """Sort by first offset, then by the highest leader epoch, then by the highest record count."""
-    header = None if item.batch is None else item.batch.header
-    return (
-        (item.first_offset, 1, 0) if header is None else (item.first_offset, -header.leader_epoch, -header.record_count)
-    )
+def _agreed_end_offset(copy: Copy, newest: Copy) -> int:
+    """Return up to where a copy has the history of `newest`. Its replica may have missed an unclean election."""
+    if copy.was_in_sync_at_deletion or copy.last_epoch == newest.last_epoch:
+        return NO_END
+    shared = [min(end, newest.epoch_ends.get(epoch, 0)) for epoch, end in copy.epoch_ends.items()]
+    expired = max((each.name.committed_offset for each in copy.segments if each.name.cause == "retention"), default=0)
+    return max([*shared, min(expired, newest.intact[0].start if newest.intact else NO_END)])
 
 
-def _read_copy(segments: Iterable[StoredSegment]) -> Iterator[_Item]:
-    for stored in segments:
-        name = stored.name
-        # Its broker may have removed the file meanwhile.
-        with suppress(FileNotFoundError), closing(stored.disk.open(stored.path)) as file:
-            for first_offset, next_offset, batch in _intact_ranges(file, name):
-                if (first := max(first_offset, name.first_offset)) < (end := min(next_offset, name.committed_offset)):
-                    yield _Item(first, end, batch, name, stored.disk)
-
-
-def _intact_ranges(file: File, name: DeletedSegment) -> Iterator[tuple[int, int, Batch | None]]:
-    """Yield the offsets of each intact batch, and those of each gap without corrupt bytes."""
-    position, offset = 0, name.base_offset
-    for batch in intact_batches(file, 0, name.base_offset, name.next_offset, has_gaps=True):
-        if batch.position == position:
-            yield offset, batch.header.base_offset, None
-        yield batch.header.base_offset, batch.header.next_offset, batch
-        position, offset = batch.position + batch.header.size, batch.header.next_offset
-    if position == file.size():
-        yield offset, name.next_offset, None
+def _within(ranges: Iterable[range], bounds: range) -> list[range]:
+    return list(filter(None, (range(max(each.start, bounds.start), min(each.stop, bounds.stop)) for each in ranges)))

@@ -1,10 +1,10 @@
-"""Reads a file of batches that a broker has set aside before deleting them. The file never changes."""
+"""Reads a file of batches that a broker has rescued before deleting them. The file never changes."""
 
 from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
 
-from broker.log.deletion.set_aside import DIRECTORY, parse_name
+from broker.log.deletion.rescue import DIRECTORY, parse_name
 from broker.log.opening.remains import intact_batches
 from client.consumer.record_reader import ConsumerRecord, read_records
 from cluster.errors import KafkaError

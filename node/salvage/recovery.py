@@ -49,7 +49,7 @@ class StoredLog:
     partition: TopicPartition
     directory: str
     size_bytes: int
-    #: True if the log was set aside (renamed to `-stray`) because it is not in the metadata.
+    #: True if the log was renamed to `-stray` because it is not in the metadata.
     is_stray: bool
 
 
@@ -84,7 +84,7 @@ def describe(disk: Disk) -> Iterator[str]:
     yield from () if owner is None else owner.decode(errors="replace").splitlines()
     yield f"metadata   {_describe_metadata(_metadata_disk(disk))}"
     for log in stored_logs(disk):
-        kind = "set aside" if log.is_stray else "log"
+        kind = "stray log" if log.is_stray else "log"
         yield f"{kind:10} {log.partition}  {log.size_bytes:,} bytes  {log.directory}"
 
 
@@ -103,7 +103,7 @@ def _describe_metadata(disk: Disk) -> str:
 def copy_metadata(source: Disk, target: Disk, node_id: int) -> None:
     """Copy the controller metadata in `source` to `target`, the directory of node `node_id`.
 
-    The target's old metadata is set aside, and so are its logs if they belong to a separately bootstrapped cluster.
+    The target's old metadata is renamed, and so are its logs if they belong to a separately bootstrapped cluster.
     """
     if read_voter_identity(_metadata_disk(source)) is None:
         raise SalvageError("the first directory holds no metadata to copy")
@@ -115,7 +115,7 @@ def copy_metadata(source: Disk, target: Disk, node_id: int) -> None:
     owner = check_owner(target, cluster_id=None, node_id=node_id)
     if owner is not None and (owner.founding_id or ZERO_UUID) != read_founding_id(_metadata_disk(source)):
         reset_node(target)
-    _set_metadata_aside(target)
+    _rename_metadata(target)
     target.mkdir(CONTROLLER_DIRECTORY)
     try:
         copy_voter(_metadata_disk(source), _metadata_disk(target), node_id)
@@ -124,14 +124,14 @@ def copy_metadata(source: Disk, target: Disk, node_id: int) -> None:
 
 
 def reset_node(disk: Disk) -> list[str]:
-    """Reset the directory to that of a new node by setting its logs and metadata aside. Return their new names."""
+    """Reset the directory to that of a new node by renaming its logs and metadata. Return their new names."""
     moves = {}
     for log, entry in _entries(disk):
         target = moves[log.directory] = names.stray_directory(log.partition, entry.topic_id)
         if disk.exists(target):
             raise SalvageError(f"{target} exists already: move it out of this directory")
         replace_file(disk, f"{log.directory}/{names.STRAY_ENTRY}", render_whole(Contents(1, {log.directory: entry})))
-    renamed = _set_metadata_aside(disk)
+    renamed = _rename_metadata(disk)
     for source, target in moves.items():
         disk.rename(source, target)
     disk.fsync_dir(names.ROOT)
@@ -143,7 +143,7 @@ def reset_node(disk: Disk) -> list[str]:
 
 
 def _entries(disk: Disk) -> Iterator[tuple[StoredLog, LogEntry]]:
-    """Yield each log that is not set aside, with the entry from which a starting broker would open it."""
+    """Yield each log that is no stray log, with the entry from which a starting broker would open it."""
     is_earlier = importer.is_of_earlier_release(disk)
     catalog, clean_epoch = None if is_earlier else read_copies(disk)[0], None
     with suppress(ValueError):
@@ -165,7 +165,7 @@ def _metadata_disk(disk: Disk) -> HostDisk:
     return HostDisk(os.path.join(disk.root, CONTROLLER_DIRECTORY), is_private=True)
 
 
-def _set_metadata_aside(disk: Disk) -> list[str]:
+def _rename_metadata(disk: Disk) -> list[str]:
     if not disk.exists(CONTROLLER_DIRECTORY):
         return []
     number = 1

@@ -1,4 +1,4 @@
-"""Reads a log that was set aside, with the broker's recovery and checks. Its files never change. All calls block."""
+"""Reads a stray log, with the broker's recovery and checks. Its files never change. All calls block."""
 
 import os
 from collections.abc import Collection, Iterator

@@ -12,7 +12,7 @@ from tests.e2e.test_upgrade import extract
 def test_the_records_are_there_and_the_deletion_can_be_undone(tmp_path):
     with stored_cluster("format8", tmp_path) as cluster:
         assert append(cluster, "events", "9") == 9
-        run_command(cluster, "salvage", "undo", "deleted")
+        assert "offsets are unknown" in blumfeld("salvage", "undo", "deleted", "-b", cluster.bootstrap).stdout
         assert (read(cluster, "events"), read(cluster, "deleted-restored")) == (numbered(0, 10), numbered(0, 9))
         run_command(cluster, "cluster", "status")
 

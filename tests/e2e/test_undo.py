@@ -96,6 +96,7 @@ def test_records_come_back_after_a_retention_of_seven_milliseconds(lab):
     assert "up to 306" in subprocess.run([*BLUMFELD, *alter], input="", capture_output=True, text=True).stderr
     wait_until_set_aside("typo")
     assert read(lab, "typo") == []
+    wait_for(lambda: "set aside for salvage undo" in blumfeld("cluster", "status").stdout or None, "the status")
     assert "give --to a new name" in blumfeld("salvage", "undo", "typo", "--to", "typo", check=False).stderr
     # As on separate machines, each run has the files of one node.
     for node in lab.local.nodes:

@@ -1,4 +1,4 @@
-"""What a cluster deletes has an intact copy: in the object store, or set aside."""
+"""What a cluster deletes has an intact copy: in the object store, or rescued."""
 
 import asyncio
 
@@ -10,14 +10,14 @@ from tests.sim.tiered_cluster import T0, TieredCluster, simulated, values
 from tests.unit.broker.log.logs import records_of
 
 
-def set_aside(lab, node):
+def rescued(lab, node):
     files = sorted(lab.world.machines[node].media["broker"].files().items())
     content = b"".join(bytes(inode.content) for path, inode in files if path.endswith(".batches"))
     return [record.value for record in records_of(content)]
 
 
 @pytest.mark.parametrize("knows_high_watermark", [False, True])
-def test_the_records_that_an_unclean_election_loses_are_set_aside(knows_high_watermark):
+def test_the_records_that_an_unclean_election_loses_are_rescued(knows_high_watermark):
     async def story(lab):
         await lab.create(replicas=2, remote_storage_enable=False, min_insync_replicas=1)
         await lab.write(range(10))
@@ -33,7 +33,7 @@ def test_the_records_that_an_unclean_election_loses_are_set_aside(knows_high_wat
         lab.start(leader)
         await lab.until(lambda: len(lab.state().isr) == 2)
         assert await lab.read() == values([*range(10), *range(30, 34)])
-        assert set_aside(lab, leader) == values(range(10, 30))
+        assert rescued(lab, leader) == values(range(10, 30))
 
     TieredCluster().run(story)
 
@@ -84,13 +84,13 @@ def test_a_log_that_has_moved_meanwhile_is_deleted_only_if_the_leader_has_its_re
 
 
 @simulated()
-async def test_the_intact_records_that_are_given_up_are_set_aside(lab):
+async def test_the_intact_records_that_are_given_up_are_rescued(lab):
     await lab.create(replicas=1, remote_storage_enable=False)
     await lab.write(range(30))
     lab.replica().give_up(lab.replica().log.epochs.spans(4, 12))
     await lab.until(lambda: not lab.replica().log.to_remove)
     assert await lab.read() == values([*range(4), *range(12, 30)])
-    assert set_aside(lab, lab.state().leader) == values(range(4, 12))
+    assert rescued(lab, lab.state().leader) == values(range(4, 12))
 
 
 @pytest.mark.parametrize("is_nearly_full", [False, True])

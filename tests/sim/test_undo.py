@@ -80,6 +80,17 @@ async def test_a_broker_that_has_missed_the_deletion_of_a_topic_keeps_its_segmen
 
 
 @simulated()
+async def test_a_follower_without_segments_learns_of_an_erasure_once_its_leader_is_back(lab):
+    await filled(lab, segment_bytes=2**20)
+    await lab.delete_before(5)
+    await lab.stop(leader := lab.state().leader)
+    await asyncio.sleep(3)
+    lab.start(leader)
+    follower = lab.replica()
+    await lab.until(lambda: follower.log.files.deleted_segments.erasures.offset_of(follower.key) == 5, 10)
+
+
+@simulated()
 async def test_evicted_and_moved_records_are_not_set_aside(lab):
     await lab.create()
     await lab.write(range(30))
@@ -163,6 +174,15 @@ async def test_a_lower_size_removes_as_many_records_as_it_has_announced(lab):
         await asyncio.sleep(2)
         removed = before - len(await lab.read())
         assert warning == (f"retention will remove up to {removed} of the {before} records of t" if removed else "")
+
+
+@simulated()
+async def test_the_warning_says_that_retention_is_final_for_a_tiered_topic(lab):
+    await lab.create(local_retention_ms=-2)
+    await lab.write(range(4))
+    await asyncio.sleep(1)
+    warning = await RemovalAdmin(cluster=lab.admin.cluster).removal_warning(TOPIC, [ConfigChange("retention.ms", "7")])
+    assert warning.endswith("cannot be undone for t")
 
 
 @simulated(log_retention_hours=1)

@@ -25,6 +25,7 @@ _BROKER_KEYS: Final = {
     "retention.ms": "log.retention.ms",
     "retention.bytes": "log.retention.bytes",
 }
+_TIERED: Final = "remote.storage.enable"
 _UNITS_MS: Final = {"log.retention.minutes": 60_000, "log.retention.hours": 3_600_000}
 #: What holds if no source has a value. Apache Kafka lists no synonym for the default of retention.ms.
 _DEFAULTS: Final = {"cleanup.policy": "delete", "retention.ms": str(7 * 86_400_000), "retention.bytes": "-1"}
@@ -87,13 +88,15 @@ class RemovalAdmin(Admin):
             topics = await self.list_topics()
             source = ConfigSource.DYNAMIC_BROKER if resource.name else ConfigSource.DYNAMIC_DEFAULT_BROKER
         node_id = int(resource.name) if source is ConfigSource.DYNAMIC_BROKER else None
-        policies = {}
+        policies, tiered = {}, set()
         for topic, entries in (await self._settings([each.name for each in topics], node_id)).items():
+            if any(each.name == _TIERED and (each.value or "").lower() == "true" for each in entries):
+                tiered.add(topic)
             # The broker refuses a value that is no number.
             with suppress(ValueError):
                 policies[topic] = _policy(entries, values, source).beyond(_policy(entries, {}, source))
         affected = [each for each in topics if policies.get(each.name, _KEEPS_ALL) != _KEEPS_ALL]
-        return describe_removals(await self._removals(affected, policies)) if affected else ""
+        return describe_removals(await self._removals(affected, policies), tiered) if affected else ""
 
     async def _settings(
         self, topics: Sequence[str], node_id: int | None
@@ -102,7 +105,7 @@ class RemovalAdmin(Admin):
         for start in range(0, len(topics), _TOPICS_PER_REQUEST):
             resources = [
                 DescribeConfigsResource(
-                    resource_type=ResourceType.TOPIC, resource_name=each, configuration_keys=list(_BROKER_KEYS)
+                    resource_type=ResourceType.TOPIC, resource_name=each, configuration_keys=[*_BROKER_KEYS, _TIERED]
                 )
                 for each in topics[start : start + _TOPICS_PER_REQUEST]
             ]
@@ -207,12 +210,14 @@ def _start_within(segments: Sequence[DescribeLogDirsSegment] | int, offsets: ran
     return start_offset
 
 
-def describe_removals(removals: Sequence[Removal]) -> str:
+def describe_removals(removals: Sequence[Removal], tiered: Collection[str] = ()) -> str:
     sentences = []
     if expired := [each for each in removals if each.expired]:
         records = count(sum(each.records for each in expired), "record")
         total = sum(each.expired for each in expired)
         sentences.append(f"retention will remove up to {total:,} of the {records} of {_names(expired)}")
+    if final := [each for each in expired if each.topic in tiered]:
+        sentences.append(f"with tiered storage, that cannot be undone for {_names(final)}")
     if compacted := [each for each in removals if each.compacted]:
         sentences.append(
             f"compaction will remove for good those of {count(sum(each.compacted for each in compacted), 'record')} of "

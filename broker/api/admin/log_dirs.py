@@ -66,6 +66,8 @@ class ReplicaInventory(ReplicaLookup, Protocol):
 
     def partitions(self) -> Iterable[Partition]: ...
 
+    def set_aside_bytes(self) -> int: ...
+
     def strays(self) -> list[str]: ...
 
     def offline_problem(self) -> str: ...
@@ -176,6 +178,7 @@ class LogDirsApi:
                 result.certificate_expiry_ms = expiry.at_ms
                 result.certificate_warning_ms = expiry.warning_at_ms
             result.strays = [] if is_hung else self._replicas.strays()
+            result.set_aside_bytes = self._replicas.set_aside_bytes()
             result.offline_problem = self._replicas.offline_problem()
             result.damage = [
                 DescribeLogDirsDamage(

@@ -1,1 +1,1 @@
-"""The one way in which records leave a log: the reasons, the operations, and the copies that are set aside."""
+"""The one way in which records leave a log: the reasons, the operations, and what is kept for `salvage`."""

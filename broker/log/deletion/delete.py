@@ -1,8 +1,8 @@
 """Deletes records. No other module may call the methods of a log that do so; `tests/test_tidy.py` checks that.
 
-Each function checks the condition of its reason, sets aside the records that nobody has asked to delete and that may
+Each function checks the condition of its reason, rescues the records that nobody has asked to delete and that may
 have no other copy, changes the log, and reports that to `FileCache.on_deletion`. The segments that retention or the
-deletion of a topic removes are set aside too (`deleted_segments.py`). All functions raise OSError. Unless a function
+deletion of a topic removes are set aside (`deleted_segments.py`). All functions raise OSError. Unless a function
 says that it blocks, it raises WouldBlock instead of waiting, and no record has changed then.
 """
 
@@ -13,8 +13,9 @@ from typing import Protocol
 from broker.log import names
 from broker.log.catalog.entry import Purge
 from broker.log.deletion import reasons
+from broker.log.deletion.notes import Note
 from broker.log.deletion.pieces import holding, left_out_by_repair
-from broker.log.deletion.set_aside import Piece
+from broker.log.deletion.rescue import Piece
 from broker.log.files import FileCache, waiting
 from broker.log.integrity import size_if_present
 from broker.log.partition_log import PartitionLog
@@ -39,16 +40,17 @@ def before(log: PartitionLog, offset: int, reason: reasons.StartReason) -> bool:
     if not offsets:
         return False
     _require(reason.allows(log, offset), f"{log} must not start at {offset}: {reason.text}")
-    copy = waiting(partial(_set_aside, log, offsets)) if isinstance(reason, reasons.ImportedStart) else ""
-    log.increment_log_start_offset(offset)
+    copy = waiting(partial(_rescue, log, offsets)) if isinstance(reason, reasons.ImportedStart) else ""
     match reason:
         case reasons.Expired():
-            pass
+            log.files.deleted_segments.add_note(_note(log, offsets.start, was_in_sync=True))
         case reasons.DeletedByLeader(is_tiered=False) | reasons.FinalOnFollower():
             # Only the erasures of the other brokers tell whether retention or a client has deleted the records.
             log.files.deleted_segments.erasures.may_be_outdated = True
+            log.files.deleted_segments.add_note(_note(log, offsets.start, was_in_sync=True))
         case _:
             log.undo_start_offset = offset
+    log.increment_log_start_offset(offset)
     _report(log, offsets, reason.text, copy)
     return True
 
@@ -62,7 +64,7 @@ def from_offset(log: PartitionLog, offset: int, reason: reasons.TruncationReason
     """Truncate the log. Raises LogCorrupt, and deletes nothing, if batches below `offset` must be repaired first."""
     _require(reason.allows(log, offset), f"{log} must not end at {offset}: {reason.text}")
     offsets = range(max(offset, log.log_start_offset), log.log_end_offset)
-    copy = _set_aside(log, offsets)
+    copy = _rescue(log, offsets)
     log.truncate_to(offset)
     _report(log, offsets, reason.text, copy)
 
@@ -87,8 +89,10 @@ def all_records(
             unique_offset = offsets.start
         case _:
             unique_offset = offsets.stop
-    copy = _set_aside(log, range(max(unique_offset, offsets.start), offsets.stop))
+    copy = _rescue(log, range(max(unique_offset, offsets.start), offsets.stop))
     log.truncate_fully_and_start_at(offset, purge=purge, producers=producers)
+    if offset > offsets.start:
+        log.files.deleted_segments.add_note(_note(log, offsets.start, was_in_sync=False))
     _report(log, offsets, reason.text, copy)
 
 
@@ -121,7 +125,7 @@ def free_replaced(log: PartitionLog, old: Sequence[Segment]) -> Job[None]:
 
 
 def prepare_repair(log: PartitionLog, old: Sequence[Segment], reason: reasons.Repaired) -> str:
-    """Set aside the bytes that a repair leaves out. Return a sentence about the copy, or nothing without any."""
+    """Rescue the bytes that a repair leaves out. Return a sentence about the copy, or nothing without any."""
     log.files.require_settled(log.directory)
     pieces = left_out_by_repair(log, old, reason.given_up)
     return _copy(log, pieces, sync=True) if pieces else ""
@@ -132,7 +136,7 @@ def unsynced_tail(files: FileCache, partition: TopicPartition, segment: Segment,
     if (size := segment.file.size() - segment.size) > 0:
         _require(reason.allows(segment.next_offset), f"{segment} must not end at {segment.next_offset}: {reason.text}")
         piece = Piece(segment.path(names.LOG_SUFFIX), segment.size, size, segment.next_offset)
-        copy = waiting(partial(files.set_aside.copy, partition, None, [piece], sync=True))
+        copy = waiting(partial(files.rescue.copy, partition, None, [piece], sync=True))
         segment.file.truncate(segment.size)
         _report_subject(files, partition, f"the batches from offset {segment.next_offset} on", reason.text, copy)
 
@@ -147,24 +151,47 @@ def leftover_files(log: PartitionLog, base_offset: int, suffixes: Sequence[str])
         path = f"{log.directory}/{names.segment_file(base_offset, names.LOG_SUFFIX)}"
         if base_offset >= log.log_end_offset and (size := size_if_present(log.files.disk, path)):
             pieces, subject = [Piece(path, 0, size, base_offset)], f"the batches from offset {base_offset} on"
-            copy = waiting(partial(log.files.set_aside.copy, log.partition, None, pieces, sync=True))
+            copy = waiting(partial(log.files.rescue.copy, log.partition, None, pieces, sync=True))
             _report_subject(log.files, log.partition, subject, "they do not continue the log", copy)
     log.remove_files(removal_of(log.directory, base_offset, suffixes))
 
 
 def prepare_removal(log: PartitionLog) -> None:
-    """Set aside the records above the high watermark of a moved log, which its leader lacks. Raises WouldBlock."""
+    """Rescue the records above the high watermark of a moved log, which its leader lacks. Raises WouldBlock."""
     offsets = range(log.high_watermark, log.log_end_offset)
     cause = "its partition has moved to a leader without them"
-    _report(log, offsets, cause, _set_aside(log, offsets))
+    _report(log, offsets, cause, _rescue(log, offsets))
 
 
 def whole_log(logs: _LogDirectory, log: PartitionLog, reason: reasons.NoLongerReplica) -> None:
     _require(reason.allows(log), f"{log} must not be deleted")
     is_topic_deleted = reason.topic_id in reason.image.removed_topic_ids
+    if is_topic_deleted:
+        log.files.deleted_segments.add_note(_last_note(log, reason))
     kept = log.renames_to_keep(log.segments, "deletion", reason.partition_count) if is_topic_deleted else []
     logs.delete_partition(log.partition, kept)
     _report_subject(log.files, log.partition, "the log and its directory", reason.text, "")
+
+
+def _note(log: PartitionLog, first_offset: int, *, was_in_sync: bool) -> Note:
+    key = TopicIdPartition(log.topic_id, log.partition.partition)
+    has_gaps = log.config.compacted or any(each.gap_index.checksum.size for each in log.segments)
+    return Note(key, log.files.deleted_segments.running_ms, first_offset, was_in_sync, has_gaps)
+
+
+def _last_note(log: PartitionLog, reason: reasons.NoLongerReplica) -> Note:
+    if (state := reason.last_state) is None:
+        # Only the metadata has told whether the object store had earlier records.
+        first_offset = 0
+    else:
+        first_offset = log.log_start_offset if state.remote is None else state.remote.start_offset
+    was_in_sync = state is not None and reason.has_lease and reason.broker_id in state.isr
+    return _note(log, first_offset, was_in_sync=was_in_sync)._replace(
+        high_watermark=log.high_watermark,
+        log_end_offset=log.log_end_offset,
+        partition_count=reason.partition_count,
+        replication_factor=0 if state is None else len(state.replicas),
+    )
 
 
 def _require(is_allowed: bool, refusal: str) -> None:
@@ -173,7 +200,7 @@ def _require(is_allowed: bool, refusal: str) -> None:
         raise AssertionError(refusal)
 
 
-def _set_aside(log: PartitionLog, offsets: range) -> str:
+def _rescue(log: PartitionLog, offsets: range) -> str:
     """Return a sentence about the copy of these offsets, or nothing if there are none."""
     if not offsets:
         return ""
@@ -184,7 +211,7 @@ def _set_aside(log: PartitionLog, offsets: range) -> str:
 
 def _copy(log: PartitionLog, pieces: Sequence[Piece], *, sync: bool) -> str:
     version = log.topic_id, log.generation
-    return log.files.set_aside.copy(log.partition, version, pieces, sync=sync)
+    return log.files.rescue.copy(log.partition, version, pieces, sync=sync)
 
 
 def _report(log: PartitionLog, offsets: range, cause: str, copy: str) -> None:
@@ -194,5 +221,5 @@ def _report(log: PartitionLog, offsets: range, cause: str, copy: str) -> None:
 
 def _report_subject(files: FileCache, partition: TopicPartition, subject: str, cause: str, copy: str) -> None:
     if copy:
-        files.set_aside.on_deleted(partition)
+        files.rescue.on_deleted(partition)
     files.on_deletion(f"{partition}: {subject} are deleted from this replica, because {cause}", copy)

@@ -1,16 +1,18 @@
 """Sets aside the segments that retention or the deletion of a topic removes, so that a mistake can be undone.
 
-A segment's log file is renamed into one directory, and its new name says all that is known of it. Nothing is written,
-so a crash leaves no half-made entry. A rename that fails never prevents the deletion.
+A segment's log file is renamed into one directory, and its new name says all that is known of it. So a crash
+leaves no half-made entry. A rename or a note (`notes.py`) that fails never prevents the deletion.
 """
 
 import re
+from collections import deque
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Final, Literal, NamedTuple, cast
 
 from broker.log import names
 from broker.log.deletion.erasures import Erasures
+from broker.log.deletion.notes import NOTES_MAX, Note, append_notes
 from broker.log.storage.removal import Renames
 from cluster.ids import TopicIdPartition, TopicPartition, Uuid
 from cluster.seams import Disk, Job
@@ -18,6 +20,7 @@ from cluster.storage import DELETED_SEGMENTS, SEGMENT_SUFFIX, read_optional_file
 
 Cause = Literal["retention", "deletion"]
 
+HOUR_MS: Final = 3_600_000
 RUNNING_TIME_FILE: Final = f"{DELETED_SEGMENTS}/running-ms"
 _NAME: Final = re.compile(
     r"([a-zA-Z0-9._-]+)-([0-9]+)\.([0-9a-f]{32})\.(retention|deletion)\.([0-9]+(?:-[0-9]+){6})" + SEGMENT_SUFFIX
@@ -82,10 +85,10 @@ def sizes_of(disk: Disk, paths: Iterable[str]) -> dict[DeletedSegment, int]:
     return sizes
 
 
-def read_running_ms(disk: Disk, segments: Iterable[DeletedSegment]) -> int:
+def read_running_ms(disk: Disk, entries: Iterable[DeletedSegment | Note]) -> int:
     """Return the running time that is known to have passed. Blocks."""
     saved = read_optional_file(disk, RUNNING_TIME_FILE, 19) or b""
-    return max([int(saved) if saved.isdigit() else 0, *(each.running_ms for each in segments)])
+    return max([int(saved) if saved.isdigit() else 0, *(each.running_ms for each in entries)])
 
 
 class Origin(NamedTuple):
@@ -102,7 +105,8 @@ class Origin(NamedTuple):
 class DeletedSegments:
     """The segments of one log directory. None is set aside until the broker has set `is_enabled`."""
 
-    def __init__(self) -> None:
+    def __init__(self, disk: Disk) -> None:
+        self._disk = disk
         self.is_enabled: Callable[[], bool] = lambda: False
         self.wall_ms: Callable[[], int] = lambda: 0
         #: Advances only while a broker runs on this directory.
@@ -112,6 +116,36 @@ class DeletedSegments:
         #: The paths of the files that `SegmentKeeper` has not seen.
         self.new_paths: list[str] = []
         self.erasures = Erasures()
+        #: Whether there are notes that `SegmentKeeper` has not synced.
+        self.has_new_notes = False
+        self._unwritten: deque[Note] = deque(maxlen=NOTES_MAX)
+        #: For each partition, the last note in this hour of running time.
+        self._hour = 0
+        self._noted: dict[TopicIdPartition, Note] = {}
+
+    def add_note(self, note: Note) -> None:
+        """Call this before the log changes. One note stands for all that retention removes from a log in an hour."""
+        if (hour := note.running_ms // HOUR_MS) != self._hour:
+            self._hour, self._noted = hour, {}
+        note = note._replace(first_offset=max(note.first_offset, self.erasures.offset_of(note.key)))
+        last = self._noted.get(note.key)
+        if last is None or last != note._replace(running_ms=last.running_ms, first_offset=last.first_offset):
+            self._noted[note.key] = note
+            self._unwritten.append(note)
+            self.write_notes()
+
+    def write_notes(self) -> None:
+        """The notes wait in memory while no segment is set aside, as on a full disk, and after a failed write."""
+        if self._unwritten and self.is_enabled():
+            self.has_new_notes = True
+            self._disk.start_in_order(self._append_unwritten)
+
+    def _append_unwritten(self) -> None:
+        if notes := [self._unwritten.popleft() for _ in range(len(self._unwritten))]:
+            try:
+                append_notes(self._disk, notes)
+            except OSError:
+                self._unwritten.extend(notes)
 
     def renames(self, origin: Origin, segments: Iterable[range]) -> Renames:
         """Return how to set aside the segments with these offsets."""
@@ -119,7 +153,7 @@ class DeletedSegments:
             return []
         renames: Renames = []
         stamp = (origin.partition, origin.topic_id, origin.cause, self.running_ms, max(self.wall_ms(), 0))
-        for offsets in segments:
+        for offsets in filter(None, segments):
             base, end = offsets.start, offsets.stop
             whole = DeletedSegment(
                 *stamp, origin.partition_count, base, base, min(max(origin.offsets.stop, base), end), end

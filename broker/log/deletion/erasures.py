@@ -27,7 +27,7 @@ class Erasures:
         #: Counts the changes in this process.
         self.sequence = 0
         self.on_change: Callable[[], None] = lambda: None
-        #: Whether a leader has deleted records since the other brokers were last asked.
+        #: Whether a leader may have deleted records since the other brokers were last asked.
         self.may_be_outdated = False
 
     def offset_of(self, key: TopicIdPartition) -> int:

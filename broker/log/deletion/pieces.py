@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 
 from broker.log import names
 from broker.log.catalog.entry import Damage, Span
-from broker.log.deletion.set_aside import Piece
+from broker.log.deletion.rescue import Piece
 from broker.log.integrity import size_if_present
 from broker.log.partition_log import PartitionLog
 from broker.log.storage.scan import LogCorrupt

@@ -268,6 +268,9 @@ class NoLongerReplica:
     broker_id: int
     #: The number of partitions that the topic had, or 0 if that is unknown.
     partition_count: int = 0
+    #: The partition in the image before, and whether the broker's lease shows that image to be recent.
+    last_state: PartitionImage | None = None
+    has_lease: bool = False
 
     def allows(self, log: PartitionLog) -> bool:
         if self.topic_id in self.image.removed_topic_ids or not log.log_end_offset:

@@ -3,13 +3,14 @@
 from collections import deque
 from collections.abc import Iterator, Mapping
 from heapq import heapify, heappop, heappush
+from itertools import islice
 from typing import Final, NamedTuple
 
-from broker.log.deletion.deleted_segments import DeletedSegment
+from broker.log.deletion.deleted_segments import HOUR_MS, DeletedSegment
 from cluster.ids import Uuid
 from cluster.storage import free_bytes_wanted
 
-KEPT_MS: Final = 24 * 3_600_000
+KEPT_MS: Final = 24 * HOUR_MS
 FILES_MAX: Final = 10_000
 #: A disk with more free inodes than this is never short of them.
 _AMPLE_INODES: Final = 100_000
@@ -45,14 +46,17 @@ def surplus(
     for number, each in enumerate(oldest_first):
         if running_ms - each.running_ms >= KEPT_MS:
             removed[each] = "they have been kept for a day"
-        elif number < len(sizes) - FILES_MAX:
-            removed[each] = f"more than {FILES_MAX:,} files are set aside"
         elif number < usage.missing_inodes:
             removed[each] = "the disk is short of inodes"
         else:
             break
+    # A wrong retention goes on adding small files, which must not displace the large ones of its first check.
+    smallest_first = sorted(oldest_first[len(removed) :], key=sizes.__getitem__)
+    excess = max(len(smallest_first) - FILES_MAX, 0)
+    for each in islice(_largest_topic_first(smallest_first, dict.fromkeys(sizes, 1)), excess):
+        removed[each] = f"more than {FILES_MAX:,} files are set aside"
     freed_bytes = sum(sizes[each] for each in removed)
-    for each in _largest_topic_first(oldest_first[len(removed) :], sizes):
+    for each in _largest_topic_first([each for each in oldest_first if each not in removed], sizes):
         if bytes_max is not None and total_bytes - freed_bytes > bytes_max:
             removed[each] = "blumfeld.deleted.segments.bytes is reached"
         elif freed_bytes < usage.missing_bytes:
@@ -64,11 +68,11 @@ def surplus(
 
 
 def _largest_topic_first(
-    oldest_first: list[DeletedSegment], sizes: Mapping[DeletedSegment, int]
+    segments: list[DeletedSegment], sizes: Mapping[DeletedSegment, int]
 ) -> Iterator[DeletedSegment]:
-    """Yield the oldest segment of the topic with the most bytes left, so that no busy topic displaces the others."""
+    """Yield the first segment of the topic with the largest size left, so that no busy topic displaces the others."""
     by_topic: dict[Uuid, deque[DeletedSegment]] = {}
-    for each in oldest_first:
+    for each in segments:
         by_topic.setdefault(each.topic_id, deque()).append(each)
     heap = [(-sum(sizes[each] for each in queue), age, queue) for age, queue in enumerate(by_topic.values())]
     heapify(heap)

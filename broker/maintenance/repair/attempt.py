@@ -137,7 +137,7 @@ class RepairAttempt:
                 if not await rewrite.write(segment, writers[-1]):
                     return []
             reason = reasons.Repaired(rewrite.spans)
-            await self._set_aside(old, reason, runner)
+            await self._rescue(old, reason, runner)
             if not await self._sources.are_unchanged(rewrite.senders, old[0].base_offset):
                 raise LogChanged
             runner.check()
@@ -153,7 +153,7 @@ class RepairAttempt:
         self._runner_for([writer.segment for writer in writers]).check()
         return [writer.segment for writer in writers]
 
-    async def _set_aside(self, old: list[Segment], reason: reasons.Repaired, runner: StepRunner) -> None:
+    async def _rescue(self, old: list[Segment], reason: reasons.Repaired, runner: StepRunner) -> None:
         while True:
             try:
                 delete.prepare_repair(self._log, old, reason)

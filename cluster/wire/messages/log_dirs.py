@@ -94,6 +94,8 @@ class DescribeLogDirsResult(Struct):
     certificate_warning_ms: int64 = field("2+", tag=PRIVATE_TAG + 12)
     #: Sent to the same clients: settings that differ between brokers, and overdue retention or compaction.
     notices: Array[DescribeLogDirsNotice] = field("2+", tag=PRIVATE_TAG + 13)
+    #: Sent to the same clients, from 0.10.0 on: the size of the segments that are set aside.
+    set_aside_bytes: int64 = field("2+", tag=PRIVATE_TAG + 14, default=-1)
 
 
 class DescribeLogDirsNotice(Struct):

@@ -157,6 +157,9 @@ class Replicas:
     ) -> LogSlice:
         return partition.log.read(offset, max_bytes, limit_offset, min_one_batch=min_one_batch)
 
+    def set_aside_bytes(self) -> int:
+        return 0
+
     def offline_problem(self) -> str:
         return ""
 

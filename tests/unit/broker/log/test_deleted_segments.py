@@ -9,10 +9,11 @@ import pytest
 from broker.log.deletion import delete, reasons, surplus
 from broker.log.deletion.deleted_segments import DeletedSegment, list_segments, parse_name
 from broker.log.deletion.erasures import PARTITIONS_MAX, Erasures, parse_erasures, render_erasures
+from broker.log.deletion.notes import NOTES_FILE, read_notes
 from broker.log.deletion.surplus import FILES_MAX, KEPT_MS, DiskUsage
 from broker.maintenance.segment_keeper import SegmentKeeper
 from cluster.ids import TopicIdPartition, TopicPartition, Uuid
-from cluster.metadata.image import MetadataImage
+from cluster.metadata.image import MetadataImage, PartitionImage
 from cluster.storage import DELETED_SEGMENTS
 from node.salvage.committed import CommittedBatches
 from node.salvage.deleted_log import deleted_logs
@@ -43,10 +44,11 @@ def expire(broker):
     broker.directory.files.settle_all()
 
 
-def delete_topic(broker):
+def delete_topic(broker, isr=(1, 2)):
     log = broker.log
     image = replace(MetadataImage(), removed_topic_ids=frozenset([log.topic_id]))
-    delete.whole_log(broker.directory, log, reasons.NoLongerReplica(image, log.topic_id, 1, 5))
+    state = PartitionImage(replicas=(1, 2), isr=isr, leader=2, leader_epoch=3, partition_epoch=0)
+    delete.whole_log(broker.directory, log, reasons.NoLongerReplica(image, log.topic_id, 1, 5, state, has_lease=True))
     broker.directory.files.settle_all()
 
 
@@ -59,6 +61,7 @@ def recovered(*roots):
     """Return the values that salvage finds, and the selection that has found them."""
     if not (logs := deleted_logs(roots)):
         return [], None
+    list(logs[0].plan())
     committed = CommittedBatches(*logs)
     list(committed.survey())
     return [record.value for record in records_of(b"".join(committed.read()))], committed
@@ -110,7 +113,8 @@ def test_only_the_committed_records_of_a_deleted_topic_are_recovered(tmp_path):
 
     run(scene)
     (log,) = deleted_logs([tmp_path])
-    assert (recovered(tmp_path)[0], log.end_offset, log.next_offset) == (VALUES[:11], 11, 30)
+    list(log.plan())
+    assert (recovered(tmp_path)[0], log.uncommitted) == (VALUES[:11], range(11, 30))
     assert {each.name.partition_count for each in log.segments} == {5}
 
 
@@ -203,6 +207,28 @@ def test_a_busy_topic_gives_way_first_and_no_more_goes_than_must(running_ms, byt
 def test_thousands_of_deleted_topics_leave_a_bounded_number_of_files():
     sizes = {segment(number, number): 1 for number in range(FILES_MAX + 3)}
     assert list(surplus.surplus(sizes, 0, 2**30, ROOMY)) == list(sizes)[:3]
+
+
+def test_the_small_files_of_later_checks_do_not_displace_the_first_ones():
+    sizes = {segment(1, 0): 1, segment(2, 1): 9999} | {segment(2, 2 + number): 70 for number in range(FILES_MAX)}
+    assert list(surplus.surplus(sizes, 0, 2**30, ROOMY)) == list(sizes)[2:4]
+
+
+def test_a_note_waits_for_a_full_disk_follows_a_torn_line_and_lasts_for_a_day(tmp_path):
+    async def scene():
+        broker, limit = written(tmp_path), [0]
+        files = broker.directory.files
+        (tmp_path / DELETED_SEGMENTS).mkdir()
+        (tmp_path / NOTES_FILE).write_text("f" * 32 + " 0 12")
+        task = asyncio.ensure_future(keep(broker, bytes_max=lambda: limit[0]).run())
+        delete_topic(broker)
+        for limit[0], passed_ms, ends in ((0, 0, []), (1, 0, [30]), (1, KEPT_MS // 2, [30]), (1, KEPT_MS // 2, [])):
+            files.deleted_segments.running_ms += passed_ms
+            await asyncio.sleep(3)
+            assert [each.high_watermark for each in read_notes(files.disk)] == ends
+        task.cancel()
+
+    run(scene)
 
 
 @pytest.mark.parametrize("topic", ["t", "a-1.b-2", "x" * 249])

@@ -1,4 +1,4 @@
-"""Records leave a log only for a reason whose condition holds, and those without another copy are set aside."""
+"""Records leave a log only for a reason whose condition holds, and those without another copy are rescued."""
 
 import asyncio
 from dataclasses import replace
@@ -9,9 +9,10 @@ from click.testing import CliRunner
 from broker.clocks import AgreedTime
 from broker.log.catalog.entry import Purge, Span
 from broker.log.deletion import delete, reasons
-from broker.log.deletion.set_aside import DIRECTORY
+from broker.log.deletion.rescue import DIRECTORY
 from broker.log.epochs import EpochEnd
 from broker.maintenance.deleted_records import DeletedRecords
+from broker.maintenance.segment_keeper import SegmentKeeper
 from cli.salvage.command import salvage
 from cluster.bucket.manifest import RemoteSegment
 from cluster.config.properties import BrokerProperties
@@ -38,9 +39,8 @@ def written(root):
 
 def watch(files, **settings):
     properties = {f"blumfeld.deleted.records.{name}": str(each) for name, each in settings.items()}
-    deleted_records = DeletedRecords(files, LoopClock(), BrokerProperties.of(properties))
-    deleted_records.start_watching()
-    return deleted_records
+    DeletedRecords(files, LoopClock(), BrokerProperties.of(properties)).start_watching()
+    return SegmentKeeper(files, LoopClock(), lambda: None)
 
 
 def salvaged(root):
@@ -121,7 +121,7 @@ def test_a_replacement_whose_condition_fails_changes_nothing(tmp_path, reason, b
 
 @pytest.mark.parametrize("offset", [0, 8, 13, 29])
 @pytest.mark.parametrize("is_compacted", [False, True])
-def test_diverged_records_are_set_aside_and_can_be_read(tmp_path, caplog, offset, is_compacted):
+def test_diverged_records_are_rescued_and_can_be_read(tmp_path, caplog, offset, is_compacted):
     async def scene():
         log = written(tmp_path).log
         watch(log.files)
@@ -133,10 +133,10 @@ def test_diverged_records_are_set_aside_and_can_be_read(tmp_path, caplog, offset
 
     run(scene)
     assert salvaged(tmp_path) == VALUES[offset:]
-    assert f"from offset {offset} on are set aside for `blumfeld salvage read` in {tmp_path}" in caplog.text
+    assert f"from offset {offset} on are rescued for `blumfeld salvage read` in {tmp_path}" in caplog.text
 
 
-def test_a_start_sets_aside_the_intact_batches_after_a_corrupt_unsynced_one(tmp_path):
+def test_a_start_rescues_the_intact_batches_after_a_corrupt_unsynced_one(tmp_path):
     async def scene():
         broker = written(tmp_path)
         broker.kill()

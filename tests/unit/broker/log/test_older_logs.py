@@ -191,7 +191,7 @@ def start_in_role(broker, leader, replicas=(1, 2, 3)):
     partition = Partition(
         topic="orders", topic_id=TOPIC_ID, partition=0, broker_id=1, log=broker.start(), config=config
     )
-    broker.log.files.set_aside.bytes_max = 2**20
+    broker.log.files.rescue.bytes_max = 2**20
     partition.on_image(replace(image(leader, 1, isr=replicas), replicas=replicas), 0)
     return partition
 
@@ -292,7 +292,7 @@ def test_an_incomplete_write_after_a_gap_around_the_recovery_point_is_no_damage(
 
 
 @pytest.mark.parametrize("stored", [90, 900])
-def test_the_records_below_a_corrupt_start_checkpoint_of_the_only_replica_are_set_aside(tmp_path, stored):
+def test_the_records_below_a_corrupt_start_checkpoint_of_the_only_replica_are_rescued(tmp_path, stored):
     broker = with_deleted_records(tmp_path, Broker.kill)
     remove_catalog(tmp_path)
     (tmp_path / names.LOG_START_CHECKPOINT).write_bytes(b"0\n1\norders 0 %d\n" % stored)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from broker.log.deletion.set_aside import DIRECTORY
+from broker.log.deletion.rescue import DIRECTORY
 from tests.fakes.virtual_loop import run
 from tests.unit.broker.log.cleaner.compacted import keyed
 from tests.unit.broker.log.logs import read_values
@@ -25,7 +25,7 @@ def test_giving_up_keeps_each_batch_with_a_valid_checksum(tmp_path, keys):
         broker.logs.catalog.commit().finish()
         broker.kill()
         broker.start()
-        broker.logs.files.set_aside.bytes_max = 2**20
+        broker.logs.files.rescue.bytes_max = 2**20
         await settle([broker])
         assert broker.repair.damaged_ranges()
         for each in broker.repair.damaged_ranges():

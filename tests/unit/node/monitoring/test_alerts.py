@@ -45,6 +45,9 @@ def scenario(fault):
     """A test for promtool in which everything but `fault` is healthy."""
     series = {
         'blumfeld_disk_size_bytes{job="blumfeld"}': "100x20",
+        'blumfeld_disk_size_bytes{job="blumfeld",instance="undo"}': "100x20",
+        'blumfeld_disk_free_bytes{job="blumfeld",instance="undo"}': "5x20",
+        'blumfeld_set_aside_bytes{job="blumfeld",instance="undo"}': "6x20",
         'blumfeld_cluster_offline_coordinators{job="blumfeld-cluster"}': "0x20",
     }
     for job, faults in (("blumfeld", NODE_FAULTS), ("blumfeld-cluster", CLUSTER_FAULTS)):

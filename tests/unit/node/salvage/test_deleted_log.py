@@ -87,13 +87,22 @@ def test_another_replica_stands_in_for_corrupt_and_missing_bytes(tmp_path):
     assert recovered(first)[1].unavailable == [Unavailable(2, 3), Unavailable(10, 15), Unavailable(22, 23)]
 
 
+def test_a_stale_replica_does_not_stand_in_for_a_compacted_one(tmp_path):
+    """Compaction may have removed the tombstones of the stale replica's records."""
+    stale = replica(tmp_path / "1", plain_batches(range(8)), 400, lambda broker: delete_topic(broker, isr=(2,)))
+    compacted = replica(tmp_path / "2", plain_batches([*range(6), 20]), 400)
+    files(compacted)[0].unlink()
+    values, committed = recovered(stale, compacted)
+    assert (values, committed.unavailable) == ([VALUES[5], VALUES[20]], [Unavailable(0, 5)])
+
+
 def test_the_gaps_of_compaction_are_no_loss(tmp_path):
     values, committed = recovered(replica(tmp_path, plain_batches([0, 3, 4, 9, 20, 21, 29]), 200))
     assert (values, committed.unavailable) == ([VALUES[each] for each in (0, 3, 4, 9, 20, 21, 29)], [])
 
 
 def test_a_replica_that_has_missed_an_unclean_election_adds_none_of_its_diverged_records(tmp_path):
-    diverged = replica(tmp_path / "1", plain_batches(range(10)), 400)
+    diverged = replica(tmp_path / "1", plain_batches(range(10)), 400, lambda broker: delete_topic(broker, isr=(2,)))
     elected = replica(tmp_path / "2", [*plain_batches(range(4)), (4, 2, plain(b"new"))], 400)
     assert recovered(diverged, elected)[0] == [*VALUES[:4], b"new"]
 

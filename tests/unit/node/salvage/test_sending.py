@@ -15,6 +15,7 @@ class NewTopic(Rig):
         return await super().describe_configs(resources, None)
 
     def send(self, log):
+        list(log.plan())
         return asyncio.run(send_committed(self, log, KEY, self.topic_id))
 
     def values(self):
@@ -26,7 +27,10 @@ def test_a_copy_that_begins_later_adds_its_records_and_deletes_none(tmp_path):
     later = replica(tmp_path / "2", plain_batches(range(30)), 400)
     files(later)[0].unlink()
     topic = NewTopic(tmp_path)
-    assert [topic.send(*deleted_logs([root])).losses for root in (earlier, later)] == [[], []]
+    assert [topic.send(*deleted_logs([root])).losses for root in (earlier, later)] == [
+        [],
+        ["the offsets 0 to 4, which are corrupt or missing"],
+    ]
     assert topic.values() == VALUES
 
 

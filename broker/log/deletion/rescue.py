@@ -1,4 +1,4 @@
-"""Copies batches that may have no other copy into one directory, before they are deleted from their log.
+"""Rescues batches that may have no other copy: copies them into one directory, before they leave their log.
 
 A file there holds bytes of one segment, unchanged. Its name says when it was made, and from which partition and offset.
 A copy that fails or does not fit never prevents the deletion, or a full disk would keep a replica out of sync.
@@ -6,7 +6,7 @@ A copy that fails or does not fit never prevents the deletion, or a full disk wo
 
 import re
 from collections.abc import Callable, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -22,7 +22,7 @@ _PAGE_BYTES: Final = 4096
 _NAME: Final = re.compile(r"([a-zA-Z0-9._-]+)-([0-9]+)\.([0-9]{20})\.([0-9]+)\.batches")
 
 
-class AsideFile(NamedTuple):
+class RescuedFile(NamedTuple):
     """The parts of a file's name. A very long topic name is truncated."""
 
     wall_ms: int
@@ -35,9 +35,18 @@ class AsideFile(NamedTuple):
         return f"{DIRECTORY}/{self.partition.topic[: names.DIRECTORY_NAME_MAX - len(suffix)]}{suffix}"
 
 
-def parse_name(name: str) -> AsideFile | None:
+def parse_name(name: str) -> RescuedFile | None:
     match = _NAME.fullmatch(name)
-    return AsideFile(int(match[4]), TopicPartition(match[1], int(match[2])), int(match[3])) if match else None
+    return RescuedFile(int(match[4]), TopicPartition(match[1], int(match[2])), int(match[3])) if match else None
+
+
+def list_rescued(disk: Disk) -> dict[RescuedFile, int]:
+    """Return the size of each file, oldest first. Blocks."""
+    sizes = {}
+    for file in sorted(filter(None, map(parse_name, disk.listdir(DIRECTORY) if disk.is_dir(DIRECTORY) else ()))):
+        with suppress(FileNotFoundError):
+            sizes[file] = disk.file_size(file.path)
+    return sizes
 
 
 class Piece(NamedTuple):
@@ -49,7 +58,7 @@ class Piece(NamedTuple):
     first_offset: int
 
 
-class SetAside:
+class Rescue:
     """The copies of one log directory. None is made until the broker has set `bytes_max` and `wall_ms`.
 
     `spare_bytes` returns the size of the files that give way to these copies.
@@ -58,9 +67,9 @@ class SetAside:
     def __init__(self, disk: Disk, spare_bytes: Callable[[], int] = int) -> None:
         self._disk = disk
         self._spare_bytes = spare_bytes
-        self.bytes_max = 0
+        self.bytes_max = self.kept_ms = 0
         self.wall_ms: Callable[[], int] = lambda: 0
-        #: Whether there may be files that `DeletedRecords` has not seen.
+        #: Whether there may be files that `SegmentKeeper` has not seen.
         self.has_new_files = False
         self._last_ms = 0
         #: For each partition whose deletion has yet to happen, what was copied, and the job or its result.
@@ -72,10 +81,10 @@ class SetAside:
         Raises WouldBlock while a job is copying.
         """
         if not pieces:
-            return "No bytes of them were left to set aside"
+            return "No bytes of them were left to rescue"
         copied, result = self._copies.get(partition, (None, ""))
         if copied != (version, pieces):
-            targets = [AsideFile(self._unused_ms(), partition, each.first_offset).path for each in pieces]
+            targets = [RescuedFile(self._unused_ms(), partition, each.first_offset).path for each in pieces]
             work = partial(_copy_all, self._disk, pieces, targets, self.bytes_max, self._spare_bytes(), sync=sync)
             if not self.bytes_max or (not sync and sum(each.size for each in pieces) <= CHUNK_BYTES):
                 result = work()
@@ -119,11 +128,11 @@ def _copy_all(
     except OSError as error:
         obstacle = str(error)
     if not written:
-        return f"Nothing is set aside: {obstacle}"
+        return f"Nothing is rescued: {obstacle}"
     place = disk.full_path(written[0]) + (f" and {len(written) - 1} more files" if written[1:] else "")
     rest = f". {total - size} bytes are not: {obstacle}" if size < total else ""
     subject = f"{size} bytes from offset {pieces[0].first_offset} on"
-    return f"{subject} are set aside for `blumfeld salvage read` in {place}{rest}"
+    return f"{subject} are rescued for `blumfeld salvage read` in {place}{rest}"
 
 
 def _copy(disk: Disk, piece: Piece, path: str, *, sync: bool) -> None:
