@@ -7,6 +7,8 @@ from typing import Any, Final, TypeVar
 
 import click
 
+from cli.terminal import echo
+
 F = TypeVar("F", bound=Callable[..., Any])
 
 _OPTIONS: Final = (
@@ -30,7 +32,10 @@ _OPTIONS: Final = (
 
 
 def filter_options(command: F) -> F:
-    """Decorate a command with the filters, which it receives as the `Selection` named `wanted`."""
+    """Decorate a command with the filters, which it receives as the `Selection` named `wanted`.
+
+    An empty text mostly comes from an unset variable. It gets a warning, and is refused together with `--send`.
+    """
 
     @wraps(command)
     def with_filters(
@@ -47,6 +52,13 @@ def filter_options(command: F) -> F:
         from tools.search.content import FilterError
         from tools.search.selection import Selection
 
+        texts = {"--where": where, "--grep": grep, "--key": key, "--field": field, "--error": others.get("errors", ())}
+        texts["--header"] = [each.partition("=")[0] for each in header]
+        for name in (name for name, given in texts.items() if "" in given):
+            problem = f"{name} is empty, and so selects every record -> give it a text, or omit it"
+            if others.get("send"):
+                raise click.UsageError(problem)
+            echo(f"warning: {problem}", err=True)
         try:
             wanted = Selection(
                 exact_key=None if exact_key is None else os.fsencode(exact_key),

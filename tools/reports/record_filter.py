@@ -3,15 +3,17 @@
 import json
 import re
 from dataclasses import dataclass
+from decimal import Decimal
+from functools import lru_cache
 from typing import Any, Final
 
 from client.consumer.record_reader import ConsumerRecord
+from tools.reports.json_equality import are_equal
 
 _BACKSLASH: Final = ord("\\")
-#: An escaped backslash is matched too, so that a `u` after it does not start an escape.
-_JSON_ESCAPES: Final = re.compile(rb"\\\\|(?:\\u[0-9a-fA-F]{4})+")
-#: Numbers stay text, so that large ones are not rounded.
-_decode: Final = json.JSONDecoder(parse_int=str, parse_float=str).decode
+_JSON_ESCAPES: Final = re.compile(rb'\\["\\/bfnrt]|(?:\\u[0-9a-fA-F]{4})+')
+#: A float would round amounts and long ids.
+_decode: Final = json.JSONDecoder(parse_int=Decimal, parse_float=Decimal, parse_constant=str).decode
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -52,16 +54,21 @@ class RecordFilter:
         if not self.ignores_case and _BACKSLASH not in data:
             return False
         part = self._folded(part)
-        return part in self._folded(data) or (b"\\u" in data and part in self._folded(_unescaped(data)))
+        return part in self._folded(data) or (_BACKSLASH in data and part in self._folded(unescaped(data)))
 
     def _has_field(self, data: bytes) -> bool:
         path, has_value, expected = self.field.partition("=")
         try:
             found = field_at(_decode(data.decode(json.detect_encoding(data), "surrogatepass")), path)
-            text = found if isinstance(found, str) else json.dumps(found)
-        except (ValueError, LookupError, RecursionError):
+            return not has_value or self._is_equal(found, expected)
+        except (ValueError, LookupError, ArithmeticError, RecursionError):
             return False
-        return not has_value or self._folded(text.encode(errors="replace")) == self._folded(expected.encode())
+
+    def _is_equal(self, found: Any, expected: str) -> bool:
+        if self.ignores_case:
+            found, expected = _folded_content(found), expected.casefold()
+        # A string is compared as text, because the versions 1.1 and 1.10 differ.
+        return found == expected if isinstance(found, str) else are_equal(found, _parsed(expected))
 
     def _folded(self, data: bytes) -> bytes:
         return data.decode(errors="replace").casefold().encode() if self.ignores_case else data
@@ -81,5 +88,19 @@ def field_at(content: Any, path: str) -> Any:
     return content
 
 
-def _unescaped(data: bytes) -> bytes:
+@lru_cache(maxsize=64)
+def _parsed(text: str) -> Any:
+    return _decode(text)
+
+
+def _folded_content(content: Any) -> Any:
+    if isinstance(content, dict):
+        return {name.casefold(): _folded_content(each) for name, each in content.items()}
+    if isinstance(content, list):
+        return list(map(_folded_content, content))
+    return content.casefold() if isinstance(content, str) else content
+
+
+def unescaped(data: bytes) -> bytes:
+    """Replace each of JSON's escapes by its character."""
     return _JSON_ESCAPES.sub(lambda match: json.loads(b'"%s"' % match[0]).encode(errors="replace"), data)

@@ -1,6 +1,5 @@
 """All filters of one search, with notes on what could make its result misleading. No I/O."""
 
-import json
 import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
@@ -8,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from client.consumer.record_reader import ConsumerRecord
 from client.wording import count
-from tools.reports.record_filter import RecordFilter
+from tools.reports.record_filter import RecordFilter, unescaped
 from tools.search.content import FilterError
 
 if TYPE_CHECKING:
@@ -16,6 +15,7 @@ if TYPE_CHECKING:
 
 #: A comparison or a JSONPath in place of `path=value`. It would look for a field such as `status!`, and find nothing.
 _NOT_A_FIELD: Final = re.compile(r"[$@][.\[]|[^=]*(?:[<>]|[!\s]=|==)")
+_QUOTE: Final = ord('"')
 _BRACE: Final = ord("{")
 
 
@@ -114,12 +114,10 @@ class Selection:
 
     def _key_test(self, key: bytes) -> Callable[[ConsumerRecord], bool]:
         """A string with a schema is decoded as JSON, which has quotation marks."""
-        text, counts = key.decode(errors="surrogateescape"), self.counts
-        quoted = (json.dumps(text, ensure_ascii=is_ascii) for is_ascii in (False, True))
-        forms = (key, *{each.encode(errors="surrogateescape") for each in quoted})
+        quoted, counts = b'"%s"' % key, self.counts
 
         def test(record: ConsumerRecord) -> bool:
-            if (found := record.key) in forms:
+            if (found := record.key) == key or (found and found[0] == _QUOTE and unescaped(found) == quoted):
                 counts["equal key"] = 1
                 return True
             if found and found[0] == _BRACE and key in found:

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from client.consumer.record_reader import ConsumerRecord
 from client.wording import count
+from tools.reports.json_equality import are_equal
 from tools.search.content import MISSING, PARTS, FilterError, NotJson, content_of
 from tools.search.filter_syntax import Call, Constant, MalformedFilter, Node, Path, Selector, parse_filter
 
@@ -40,7 +41,7 @@ _NOTES: Final = {
 
 def _contains(whole: Any, part: Any) -> bool:
     if isinstance(whole, list):
-        return any(_are_equal(*_comparable(each, part)) for each in whole)
+        return any(are_equal(*_comparable(each, part)) for each in whole)
     return isinstance(whole, str) and isinstance(part, str) and part in whole
 
 
@@ -66,30 +67,18 @@ def _comparable(left: Any, right: Any) -> tuple[Any, Any]:
     return left, right
 
 
-def _are_equal(left: Any, right: Any) -> bool:
-    """Unlike in Python, true is not 1."""
-    kind = _KINDS.get(type(left))
-    if kind != _KINDS.get(type(right)):
-        return False
-    if kind == "array":
-        return len(left) == len(right) and all(map(_are_equal, left, right))
-    if kind == "object":
-        return left.keys() == right.keys() and all(_are_equal(each, right[name]) for name, each in left.items())
-    return bool(left == right)
-
-
 def _is_less(left: Any, right: Any) -> bool:
     kind = _KINDS.get(type(left))
     return kind in ("number", "string") and kind == _KINDS.get(type(right)) and left < right
 
 
 _COMPARISONS: Final[dict[str, Callable[[Any, Any], bool]]] = {
-    "==": _are_equal,
-    "!=": lambda left, right: not _are_equal(left, right),
+    "==": are_equal,
+    "!=": lambda left, right: not are_equal(left, right),
     "<": _is_less,
     ">": lambda left, right: _is_less(right, left),
-    "<=": lambda left, right: _is_less(left, right) or _are_equal(left, right),
-    ">=": lambda left, right: _is_less(right, left) or _are_equal(left, right),
+    "<=": lambda left, right: _is_less(left, right) or are_equal(left, right),
+    ">=": lambda left, right: _is_less(right, left) or are_equal(left, right),
 }
 
 

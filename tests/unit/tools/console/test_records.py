@@ -11,6 +11,7 @@ from client.consumer.record_reader import ConsumerRecord
 from tools.console.record_views import bytes_view, record_view
 from tools.http.arguments import Arguments, BadRequest
 from tools.reports.record_filter import RecordFilter
+from tools.search.selection import Selection
 
 
 def record(key=b"user-7", value=b'{"total": 12}', headers=(("trace", b"abc"), ("empty", None))):
@@ -56,6 +57,23 @@ ORDER = rb'{"to": {"city": "M\u00fcnchen"}, "ids": [12345678901234567890], "paid
 )
 def test_filters_see_through_json_escapes_and_can_name_a_field(fields, matches):
     assert RecordFilter(**fields).matches(record(value=ORDER)) is matches
+
+
+@pytest.mark.parametrize(
+    ("filters", "spellings", "others"),
+    [
+        ({"texts": [b"/a/1"]}, [rb'"\/a\/1"', rb'"\u002fa\/1"'], [rb'"\\/a\\/1"']),
+        ({"texts": [b'"b"\t']}, [rb'"a \"b\"\t"'], [rb'"\"b\"\\t"']),
+        ({"exact_key": "ä/".encode()}, [rb'"\u00E4\/"', '"ä/"'.encode()], [rb'"\u00e4\/1"']),
+        ({"fields": ["a=10.5"]}, [b'{"a":10.50}', b'{"a":1.05e1}', b'{"a":"10.5"}'], [b'{"a":10.500000000000000001}']),
+        ({"fields": ["a=[1,2]"]}, [b'{"a":[1, 2.0]}'], [b'{"a":["1","2"]}', b'{"a":[true,2]}', b'{"a":[1]}']),
+        ({"fields": ['a={"x":"B","y":null}'], "ignores_case": True}, [b'{"a":{"y":null,"x":"b"}}'], [b'{"a":{}}']),
+        ({"fields": ["a=7"]}, [b'{"a":7.0}'], [b'{"a":"007"}', b'{"a":1e9999999999999999999}']),
+    ],
+)
+def test_filters_match_every_spelling_of_a_json_value(filters, spellings, others):
+    matches = Selection(**filters).matches
+    assert [each for each in spellings + others if matches(record()._replace(key=each, value=each))] == spellings
 
 
 @pytest.mark.parametrize("value", [None, b"\xff", b"[" * 100_000, rb'"\ud800"', rb"\u12"])
