@@ -26,6 +26,8 @@ class Bucket:
         self._store = store
         self.url = url
         self._timeout_ms = timeout_ms
+        #: Why the objects that this cluster no longer needs may be needed by another, or empty.
+        self.deletion_ban = ""
 
     async def get(self, name: str, part: range | None = None) -> bytes:
         return bytes(await self._in_time(self._store.get(name, part)))

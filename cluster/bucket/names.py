@@ -10,6 +10,7 @@
     CLUSTER/state/points/STEM.point                            a restore point
     CLUSTER/copies/TOPIC_ID/PARTITION/STEM.log                 a piece of the snapshot of a topic that is not tiered
     CLUSTER/brokers/ID-EPOCH                                   shows that a broker uses this store
+    CLUSTER/brokers/ID-started-TIME                            the process that has last claimed the id
     CLUSTER/marks/MARK                                         identifies the store
 
 A STEM is the sequence of the commit, or the number of the point, that is to introduce the object, and a random part.

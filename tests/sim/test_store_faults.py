@@ -244,7 +244,7 @@ async def test_keys_that_may_not_delete_still_upload_after_a_restart(lab):
         raise StoreError("no right to delete")
 
     lab.store.delete = refuse
-    await lab.until(lambda: len(lab.objects(names.BROKERS)) == 3)
+    await lab.until(lambda: len(lab.objects(names.BROKERS)) == 2 * 3)
     await restart_all(lab)
     await fill(lab)
 

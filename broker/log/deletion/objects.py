@@ -13,6 +13,7 @@ from cluster.bucket.manifest import RemoteSegment
 from cluster.ids import Uuid
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.remote_log import RemoteLog
+from cluster.seams import StoreError
 
 
 @dataclass
@@ -121,6 +122,8 @@ async def delete_objects(bucket: Bucket, candidates: Iterable[str], reason: Obje
     """Delete those of the objects that lie below the reason's directory and meet its condition. Raises StoreError."""
     directory = reason.directory
     allowed = [name for name in candidates if name.startswith(directory) and reason.allows(name[len(directory) :])]
+    if allowed and bucket.deletion_ban and not isinstance(reason, EarlierEpoch):
+        raise StoreError(bucket.deletion_ban)
     await bucket.delete(allowed, reason.text)
 
 
