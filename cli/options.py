@@ -287,3 +287,10 @@ reduce_replicas_option = click.option(
 
 
 add_former_names(__name__)
+
+
+in_doubt_option = click.option(
+    "--in-doubt",
+    type=click.Choice(("send", "skip")),
+    help="If the notes of earlier runs are lost: send their records, or count them as sent.  [default: fail]",
+)

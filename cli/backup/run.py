@@ -57,7 +57,7 @@ async def backup(
     folder = Folder(path)
     async with _connected(target) as admin, _reporting() as progress:
         await use_current_broker(admin, target.timeout_ms)
-        foreign = ForeignMetadata(admin, topics.patterns.matches)
+        foreign = ForeignMetadata(admin, topics.matches)
         manifest, copied_bytes, deleted, left_out = await back_up(
             admin, folder, progress, full=full, skip_offline=skip_offline, foreign=foreign, topics=topics
         )

@@ -5,7 +5,7 @@ from typing import Final
 import click
 
 from cli import failures
-from cli.options import HELP_OPTIONS, Target, format_option, parse_assignments, target_options
+from cli.options import HELP_OPTIONS, Target, format_option, in_doubt_option, parse_assignments, target_options
 
 _STATES: Final = (
     "Stable",
@@ -142,8 +142,9 @@ def config(name: str, changes: tuple[tuple[str, str], ...], resets: tuple[str, .
 @group.command()
 @click.argument("name", metavar="GROUP")
 @click.option("--dry-run", is_flag=True, help="Count the dead letters without sending them.")
+@in_doubt_option
 @target_options
-def redrive(name: str, dry_run: bool, target: Target) -> None:
+def redrive(name: str, dry_run: bool, target: Target, in_doubt: str | None = None) -> None:
     """Send the dead letters of a share group back to their queues. A second run sends only the new ones.
 
     \b
@@ -152,7 +153,7 @@ def redrive(name: str, dry_run: bool, target: Target) -> None:
     """
     from cli.group import redriving
 
-    failures.run(redriving.redrive(target, name, dry_run=dry_run))
+    failures.run(redriving.redrive(target, name, dry_run=dry_run, in_doubt=in_doubt))
 
 
 @group.command()

@@ -16,7 +16,7 @@ from tools.replay.replay import Choice, open_replay
 from tools.search.decoding import RecordDecoding
 
 
-async def redrive(target: Target, group_id: str, *, dry_run: bool) -> None:
+async def redrive(target: Target, group_id: str, *, dry_run: bool, in_doubt: str | None = None) -> None:
     topic = await _dead_letter_topic(target, group_id)
 
     def describe(number: int) -> str:
@@ -24,7 +24,8 @@ async def redrive(target: Target, group_id: str, *, dry_run: bool) -> None:
         return one_line(f"{verb} {count(number, 'dead letter')} of {group_id} back from {topic}")
 
     config, decoding = target.config({**PRODUCER_KEYS, **CONSUMER_KEYS}), RecordDecoding(RegistryTarget(target=target))
-    async with open_replay(config, decoding, Choice(topic=topic, share_group=group_id, needs_ledger=False)) as run:
+    choice = Choice(topic=topic, share_group=group_id, needs_ledger=False, in_doubt=in_doubt)
+    async with open_replay(config, decoding, choice) as run:
         await run_replay.with_progress(run, run.survey())
         run_replay.warn_of_plan(run)
         steps = run.rehearse() if dry_run else run.send()

@@ -74,6 +74,7 @@ def _read_source_settings(ctx: click.Context, param: click.Parameter, path: Path
 @click.option("--skip-acls", is_flag=True, help="Leave out the ACLs.")
 @click.option("--skip-quotas", is_flag=True, help="Leave out the quotas.")
 @click.option("--skip-schemas", is_flag=True, help="Do not compare the schema ids of the two clusters' registries.")
+@click.option("--skip-hidden-groups", is_flag=True, help="Switch although the source may hide groups from this user.")
 @click.option("--metrics", callback=_parse_address, metavar="HOST:PORT", help="Serve metrics for Prometheus there.")
 @click.option("--dry-run", is_flag=True, help="Show what would be copied, without changing anything.")
 @click.option("--switch", is_flag=True, help="Copy the rest, compare the ends and make the topics writable.")
@@ -97,6 +98,7 @@ def mirror(
     switch: bool,
     force: bool,
     target: Target,
+    skip_hidden_groups: bool = False,
 ) -> None:
     """Copy a running Kafka or Blumfeld into this cluster with every offset kept, and follow it until stopped.
 
@@ -131,6 +133,7 @@ def mirror(
         skip_acls=skip_acls,
         skip_quotas=skip_quotas,
         skip_schemas=skip_schemas,
+        skip_hidden_groups=skip_hidden_groups,
     )
     if force:
         failures.run(run.force(target, options))

@@ -38,6 +38,8 @@ async def follow(source: Target, target: Target, options: MirrorOptions, metrics
             echo(f"following cluster {mirror.image.cluster_id}; the mirrored topics are read-only until --switch")
             _echo_omitted(mirror)
             _echo_switched_earlier(mirror)
+            for each in mirror.hidden:
+                mirror.note(f"the switch will be refused: {each}")
         await mirror.follow()
     echo(_ALL_SWITCHED)
 
@@ -65,7 +67,7 @@ async def dry_run(source: Target, target: Target, options: MirrorOptions) -> Non
     echo(f"would copy {', '.join(parts)}")
     _echo_omitted(mirror)
     _echo_switched_earlier(mirror)
-    if problems := [*mirror.problems, *mirror.check_failures]:
+    if problems := [*mirror.problems, *mirror.check_failures, *mirror.hidden]:
         raise CommandFailed("\n".join(problems))
 
 
@@ -90,6 +92,7 @@ async def switch(source: Target, target: Target, options: MirrorOptions) -> None
 async def force(target: Target, options: MirrorOptions) -> None:
     async with _destination(target) as destination:
         _echo_switched(await switching.force_switch(destination, options, echo))
+        await switching.check_all_were_copied(destination, options)
 
 
 def _echo_omitted(mirror: Mirror) -> None:

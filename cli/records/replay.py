@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 import click
 
 from cli import failures
-from cli.options import HELP_OPTIONS, partitions_option, target_options
+from cli.options import HELP_OPTIONS, in_doubt_option, partitions_option, target_options
 from cli.records.filters import filter_options
 from cli.schema.options import registry_options
 from client.schemas.records.decodings import DECODINGS
@@ -46,6 +46,7 @@ def _position(ctx: click.Context, param: click.Parameter, value: str | None) -> 
 @click.option("--key-as", type=click.Choice(DECODINGS), default="auto", help="How the filters read keys.")
 @click.option("--value-as", type=click.Choice(DECODINGS), default="auto", help="How the filters read values.")
 @click.option("--pipe", metavar="COMMAND", help="Change the values with this shell command: one line in, one line out.")
+@in_doubt_option
 @target_options
 @registry_options
 def replay(
@@ -62,6 +63,7 @@ def replay(
     value_as: str,
     pipe: str | None,
     registry: RegistryTarget,
+    in_doubt: str | None = None,
 ) -> None:
     """Send dead letters back to their origins, or copy records to another topic. A second run sends only what is left.
 
@@ -89,5 +91,6 @@ def replay(
         decodings=(key_as, value_as),
         errors=errors,
         origin=origin,
+        in_doubt=in_doubt,
     )
     failures.run(run_replay.replay(registry, choice, pipe, sends=send))

@@ -16,7 +16,7 @@ from cluster.bucket.state import SavedGroup, groups_from
 from cluster.ids import TopicIdPartition, Uuid
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.remote_log import ENABLE, is_set
-from cluster.metadata.topic_names import INTERNAL_TOPICS, SCHEMAS
+from cluster.metadata.topic_names import INTERNAL_TOPICS, REPLAY_LEDGER, SCHEMAS
 from cluster.seams import ObjectMissing
 
 
@@ -65,13 +65,15 @@ def key_of(text: str) -> TopicIdPartition:
 def stored_topics(image: MetadataImage, patterns: tuple[str, ...]) -> set[str]:
     """Return the topics that are tiered or copied. `_schemas` has an object of its own, which follows each change.
 
-    A new topic may get output before its tiering has begun, and is copied until then.
+    A new topic may get output before its tiering has begun, and is copied until then. The replay ledger
+    describes the records of the other topics, so it is stored with any of them.
     """
-    return {
+    stored = {
         name
         for name in image.topic_ids.keys() - {*INTERNAL_TOPICS, SCHEMAS}
         if is_set(image.topic_config(name), ENABLE) or any(fnmatchcase(name, each) for each in patterns)
     }
+    return stored | (image.topic_ids.keys() & {REPLAY_LEDGER}) if stored else stored
 
 
 def render_point(point: Point) -> bytes:

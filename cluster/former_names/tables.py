@@ -23,6 +23,7 @@ MOVED_PACKAGES: Final = {
 
 #: Former name of a module -> its current name.
 MOVED: Final = {
+    "tools.mirror.records": "tools.backup.records",
     "broker.agreement.clock": "broker.clocks",
     "broker.api.acls": "broker.api.security.acls",
     "broker.api.answers": "broker.requests.responses",

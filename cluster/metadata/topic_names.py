@@ -18,6 +18,8 @@ INTERNAL_TOPICS: Final = frozenset((CONSUMER_OFFSETS, TRANSACTION_STATE, SHARE_G
 SCHEMAS: Final = "_schemas"
 #: The topic in which `blumfeld mirror` records what it has written.
 MIRROR_LEDGER: Final = "__blumfeld_mirror"
+#: The topic in which `blumfeld replay` records what it has sent.
+REPLAY_LEDGER: Final = "_blumfeld_replays"
 #: The name of the metadata log in Kafka, which tools refer to. It is reserved: Blumfeld has no such topic.
 CLUSTER_METADATA: Final = "__cluster_metadata"
 

@@ -359,7 +359,8 @@ def test_force_aborts_nothing_while_a_mirror_still_copies(old, new, monkeypatch)
     assert read(new.config, {"forced": 1}, "read_committed")["forced", 0][-1][3] == b"open"
 
 
-def test_records_that_the_destination_has_lost_stop_the_switch_and_are_named_by_force(old, new):
+@pytest.mark.parametrize("gives_up", [False, True])
+def test_records_that_the_destination_has_lost_stop_the_switch_and_are_named_by_force(old, new, gives_up):
     key = old.fill("rotten")
     for value in (b"to be corrupt", b"last"):
         producer = Producer(old.config)
@@ -378,10 +379,28 @@ def test_records_that_the_destination_has_lost_stop_the_switch_and_are_named_by_
             return await admin.damage_of(key)
 
     wait_for(lambda: asyncio.run(read_until_known()), "the damage")
+    if gives_up:
+        wait_for(lambda: asyncio.run(read_until_known()).is_lost or None, "the failed repair")
+        blumfeld("topic", "give-up", "rotten", "-p", "0", "--force", "-b", new.servers)
+        wait_for(lambda: not asyncio.run(read_until_known()) or None, "the removal")
     for options, exit_code in (((), 1), (("--force",), 0)):
         result = command(old, new, "--topic", "rotten", "--switch", *options)
         assert (result.exit_code, "offsets 10 to 10 of rotten/0" in result.output) == (exit_code, True), result.output
     new.delete("rotten")
+    old.delete("rotten")
+
+
+def test_a_forced_switch_names_the_topics_that_were_never_copied_and_switches_the_others(old, new):
+    old.fill("standby-a")
+    copy(old, new, "standby-*")
+    for where in old, new:
+        where.fill("standby-b")
+    copy(old, new, "standby-*")
+    force = ("--switch", "--force", "--topic", "standby-*")
+    result = command(old, new, *force)
+    assert (result.exit_code, "never copied: standby-b " in result.output) == (1, True), result.output
+    write(new.config, "standby-a", [10])
+    assert command(old, new, *force, "--exclude-topic", "standby-b").exit_code == 0
 
 
 def test_the_switch_refuses_a_source_whose_coordinator_is_offline(tmp_path, new):

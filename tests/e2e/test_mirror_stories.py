@@ -22,7 +22,7 @@ from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceT
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.security.acls import AclFilter, AclOperation, AclResourceType, Permission
-from tests.e2e.harness import wait_for
+from tests.e2e.harness import blumfeld, wait_for
 from tests.e2e.mirroring import batches
 from tests.e2e.test_mirror import command, copy, side
 from tests.unit.broker.api.guards.guarded import entry
@@ -299,7 +299,7 @@ def guarded(tmp_path_factory):
     yield from side(tmp_path_factory, SETTINGS | {"super.users": "User:root", "allow.everyone.if.no.acl.found": "true"})
 
 
-def test_a_registry_that_the_user_may_not_describe_is_named_as_not_compared(guarded, new):
+def test_a_registry_that_the_user_may_not_describe_stops_the_switch(guarded, new):
     warning = "schemas are neither copied nor compared"
     guarded.fill("encoded")
     assert warning not in command(guarded, new, "--dry-run").output
@@ -309,4 +309,33 @@ def test_a_registry_that_the_user_may_not_describe_is_named_as_not_compared(guar
     assert warning not in command(guarded, new, "--dry-run", "--skip-schemas").output
     for step in ("--dry-run", "--switch"):
         result = command(guarded, new, step, "--skip-acls")
-        assert (result.exit_code, result.output.count(warning)) == (0, 1), result.output
+        assert (result.exit_code, result.output.count(warning)) == (1, 1), result.output
+    assert command(guarded, new, "--switch", "--skip-acls", "--skip-schemas").exit_code == 0
+
+
+def test_groups_that_the_source_may_hide_stop_the_switch_unless_they_are_named_or_waived(guarded, new):
+    for topic in ("named", "waived"):
+        guarded.commit("audit", guarded.fill(topic), 3)
+    guarded.admin.create_acls([entry("alice", AclOperation.READ, AclResourceType.GROUP, "secret")])
+    guarded.admin.create_acls([right("__consumer_offsets")])
+    wait_for(lambda: len(guarded.admin.describe_acls()) == 2 or None, "the ACLs")
+    for options, refusal in (
+        ("--topic named", "an offline coordinator"),
+        ("--topic named --group secret", "secret"),
+        ("--topic named --group audit", ""),
+        ("--topic waived --skip-hidden-groups", ""),
+    ):
+        result = command(guarded, new, "--switch", "--skip-acls", *options.split())
+        assert (bool(result.exit_code), refusal in result.output) == (bool(refusal), True), result.output
+    assert [each.offset for each in new.admin.list_group_offsets("audit").values()] == [3, 3]
+
+
+def test_replays_that_the_user_may_not_read_leave_the_copied_records_in_doubt(guarded, new):
+    guarded.fill("replayed")
+    guarded.fill("_blumfeld_replays")
+    guarded.admin.create_acls([entry("ANONYMOUS", AclOperation.DESCRIBE, AclResourceType.TOPIC, "_blumfeld_replays")])
+    wait_for(lambda: guarded.admin.describe_acls() or None, "the ACL")
+    result = command(guarded, new, "--switch", "--skip-acls")
+    assert (result.exit_code, "--in-doubt" in result.output) == (0, True), result.output
+    new.fill("target")
+    assert "--in-doubt" in blumfeld("replay", "replayed", "--to", "target", "-b", new.servers).stderr

@@ -5,20 +5,23 @@ from functools import cache
 
 import pytest
 
-from client.offsets import OffsetAndMetadata
+from client.offsets import EARLIEST, OffsetAndMetadata
 from client.producer.producer import Producer
 from cluster.bucket import names
 from cluster.bucket.bucket import Bucket
+from cluster.bucket.manifest import RemoteManifest
 from cluster.ids import TopicPartition
 from tests.sim.test_restore_points import COMPACTED, COPYING, lost_after, next_point
 from tests.sim.test_tiered_changes import restore
 from tests.sim.tiered_cluster import T0, TieredCluster, values
 from tests.sim.tiering import newest_point
+from tools.backup.backup import back_up
 from tools.backup.bucket_contents import RestoreMode, find_cluster, read_contents
 from tools.backup.bucket_restore import BucketRestore
+from tools.backup.folder import Folder
 from tools.backup.manifest import BackupError
 from tools.backup.progress import Progress
-from tools.backup.restore import RestoreOptions
+from tools.backup.restore import Restore, RestoreOptions
 
 TIERED = TopicPartition("tiered", 0)
 
@@ -139,3 +142,102 @@ def test_clusters_with_only_copies_can_be_told_apart():
 
     objects = lost_after(original, COPYING | {"log.cleaner.min.compaction.lag.ms": "5000"})
     TieredCluster(COPYING, seed=3, objects=objects).run(rehearsal)
+
+
+@pytest.mark.parametrize("later_commits", [1, 6])
+def test_a_restore_refuses_two_histories_until_one_is_chosen(later_commits):
+    def history(numbers, *, fails_over):
+        """Both runs have the same seed, and so the same cluster until they differ."""
+
+        async def story(lab):
+            await lab.create()
+            await lab.write(range(4))
+            await lab.evicted()
+            if fails_over:
+                await lab.fail_over()
+            for number in numbers:
+                await lab.write([number])
+                await lab.evicted()
+            await asyncio.sleep(3)
+
+        return lost_after(story, {})
+
+    wanted, other = history([4], fails_over=True), history(range(50, 50 + later_commits), fails_over=False)
+
+    async def choose(lab):
+        with pytest.raises(BackupError, match="t/0 has two histories"):
+            await restore(lab)
+        for name in set(lab.objects(names.COMMITTED_SUFFIX)) - wanted.keys():
+            del lab.store.objects[name]
+        await restore(lab)
+        assert await lab.read() == values(range(5))
+
+    TieredCluster(seed=3, objects=other | wanted).run(choose)
+
+
+async def restore_folder(lab, path):
+    with (folder := Folder(path)).for_reading() as manifest:
+        work = Restore(lab.admin, folder, manifest, RestoreOptions(), Progress())
+        await work.prepare()
+        await work.write()
+
+
+@pytest.fixture
+def _no_threads(monkeypatch):
+    async def at_once(function, *arguments):
+        return function(*arguments)
+
+    monkeypatch.setattr(asyncio, "to_thread", at_once)
+
+
+@pytest.mark.usefixtures("_no_threads")
+def test_a_backup_keeps_the_outcomes_of_transactions_whose_markers_its_cluster_lacks(tmp_path, monkeypatch):
+    async def original(lab):
+        await lab.create()
+        committed, aborted, unended = producers = [lab.client(Producer, transactional_id=name) for name in "abc"]
+        for number, producer in enumerate(producers):
+            await producer.begin()
+            await lab.write([number], producer=producer)
+        await committed.commit()
+        await aborted.abort()
+        await lab.until(lambda: lab.state().remote.end_offset == 2)
+        await asyncio.sleep(1)
+        objects.update(lab.store.objects)
+        await unended.abort()
+
+    async def restored(lab):
+        await restore(lab)
+        await (unended := lab.client(Producer, transactional_id="c")).begin()
+        await lab.write([3], producer=unended)
+        assert await lab.read(isolation_level="read_committed") == values([0])
+        for _ in range(2):
+            await back_up(lab.admin, Folder(tmp_path / "saved"), Progress())
+
+    async def restored_again(lab):
+        await restore_folder(lab, tmp_path / "saved")
+        assert await lab.read(isolation_level="read_committed") == values([0])
+
+    objects = {}
+    # A manifest that was rebuilt names no transactions.
+    monkeypatch.setattr(RemoteManifest, "unmarked", ())
+    lost_after(original, {})
+    TieredCluster(seed=3, objects=objects).run(restored)
+    TieredCluster(seed=4).run(restored_again)
+
+
+@pytest.mark.usefixtures("_no_threads")
+def test_an_empty_partition_keeps_its_start_offset_if_its_leader_is_killed_right_after_the_restore(tmp_path):
+    async def original(lab):
+        await lab.create(remote_storage_enable="false")
+        await lab.write(range(5))
+        await lab.delete_before(5)
+        await back_up(lab.admin, Folder(tmp_path / "saved"), Progress())
+
+    async def restored(lab):
+        await restore_folder(lab, tmp_path / "saved")
+        lab.kill(leader := lab.state().leader)
+        await lab.until(lambda: lab.state().leader not in (leader, -1))
+        assert (await lab.admin.offsets_at([T0], EARLIEST))[T0].offset == 5
+
+    lost_after(original, {})
+    TieredCluster(seed=3).run(restored)

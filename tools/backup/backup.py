@@ -5,19 +5,21 @@ If a log is compacted or truncated between the cut and its copy, the run takes a
 
 import asyncio
 import errno
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from types import MappingProxyType
 from typing import Final, NamedTuple
 
-from client.admin.admin import ConfigResource, ResourceType
+from client.admin.admin import ConfigResource, ConfigSource, ResourceType
 from client.admin.cluster import DamagedOffsets
+from cluster.config.keys import TOPIC_KEYS
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, TopicPartition
+from cluster.metadata.image import MetadataImage
 from cluster.metadata.remote_log import is_compacted
-from cluster.metadata.topic_names import INTERNAL_TOPICS
+from cluster.metadata.topic_names import INTERNAL_TOPICS, REPLAY_LEDGER
 from cluster.storage import FULL
 from tools.backup.calls import BackupAdmin, NoBackupApis
 from tools.backup.cut import Cut, take_cut, take_foreign_cut
@@ -36,6 +38,7 @@ from tools.backup.manifest import (
 from tools.backup.partition_copier import TOPIC_GONE, PartitionCopier
 from tools.backup.progress import Progress, work_through
 from tools.backup.topic_choice import ALL_TOPICS, TopicChoice
+from tools.backup.unmarked import inherited_ends, with_unmarked_commits
 
 _CUTS_MAX: Final = 10
 #: From this cut on, deleted records that a group has yet to read are reported instead of causing another cut.
@@ -97,9 +100,16 @@ async def back_up(
                 f"(this one has {metadata.cluster_id}) -> choose a new folder"
             )
         try:
+            stable_offsets = await inherited_ends(admin, topics.apply(metadata))
             manifest = await _copy(admin, folder, progress, previous, next_cut, full=full, skip_offline=skip_offline)
             if manifest.fingerprint != fingerprint:
                 raise BackupError("the bootstrap servers belong to more than one cluster -> name only one with -b")
+            manifest = await with_unmarked_commits(admin, folder, manifest, stable_offsets)
+            manifest = replace(
+                manifest,
+                lacks_replays=REPLAY_LEDGER in topics.left_out(metadata),
+                file_defaults=await _file_defaults(admin, manifest.metadata),
+            )
             deleted = None
             if previous is not None:
                 truncated = await _truncated_logs(admin, folder, previous, manifest)
@@ -121,6 +131,19 @@ async def back_up(
     return BackupResult(manifest, sum(file.size_bytes for file in new), deleted, topics.left_out(metadata))
 
 
+async def _file_defaults(admin: BackupAdmin, metadata: MetadataImage) -> dict[str, str]:
+    # Topics that set the same keys inherit the same values.
+    samples = {frozenset(metadata.topic_config(topic.name)): topic.name for topic in user_topics(metadata)}
+    resources = [ConfigResource(ResourceType.TOPIC, name) for name in samples.values()]
+    defaults: dict[str, str] = {}
+    for entries in (await admin.describe_configs(resources, names=tuple(TOPIC_KEYS))).values():
+        if not isinstance(entries, KafkaError):
+            defaults |= {it.name: it.value or "" for it in entries if it.source is ConfigSource.STATIC_BROKER}
+        elif entries.code is not ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            raise entries
+    return defaults
+
+
 def _keep_deleted(
     folder: Folder, previous: Manifest, manifest: Manifest, truncated: Mapping[TopicPartition, int]
 ) -> DeletedTopics | None:
@@ -131,7 +154,9 @@ def _keep_deleted(
         if key not in manifest.partitions and previous.partitions[key].files
     }
     kept = names.union(name.topic for name in truncated)
-    return DeletedTopics(names, folder.keep_deleted(only_topics(previous, kept)), truncated) if kept else None
+    if not kept:
+        return None
+    return DeletedTopics(names, folder.keep_deleted(only_topics(previous, {*kept, REPLAY_LEDGER})), truncated)
 
 
 async def _truncated_logs(
@@ -139,6 +164,8 @@ async def _truncated_logs(
 ) -> dict[TopicPartition, int]:
     """Return the first lost offset of each partition whose copy was replaced and whose log has lost copied records."""
     truncated = {}
+    has_compacted = any(copy.is_compacted for each in (previous, manifest) for copy in each.partitions.values())
+    given_up = await admin.given_up_offsets() if has_compacted else []
 
     async def check(partition: tuple[TopicIdPartition, TopicPartition]) -> None:
         key, name = partition
@@ -158,18 +185,23 @@ async def _truncated_logs(
             return
         if diverging is not None and diverging.end_offset >= 0:
             truncated[name] = diverging.end_offset
-        elif not (old.is_compacted or new.is_compacted) and (offset := await _first_lost(folder, name, old, new)) >= 0:
+            return
+        spans = [range(new.end_offset)]
+        if old.is_compacted or new.is_compacted:
+            # Only the brokers can tell these gaps from those of compaction.
+            spans = [range(each.first_offset, each.last_offset + 1) for each in given_up if each.partition == name]
+        if spans and (offset := await _first_lost(folder, name, old, _within(_gaps(folder, name, new), spans))) >= 0:
             truncated[name] = offset
 
     await work_through((each for each in user_partitions(previous.metadata) if each[1] not in manifest.skipped), check)
     return truncated
 
 
-async def _first_lost(folder: Folder, name: TopicPartition, old: PartitionCopy, new: PartitionCopy) -> int:
-    """Return the first offset at which `new` has a gap and `old` has a batch, as after `topic give-up`, or -1."""
+async def _first_lost(folder: Folder, name: TopicPartition, old: PartitionCopy, gaps: AsyncIterator[range]) -> int:
+    """Return the first offset of the gaps at which `old` has a batch, as after `topic give-up`, or -1."""
     headers = (header for chunk in folder.read(old, name) for _, header in chunk.batches if header.record_count)
     header = None
-    async for gap in _gaps(folder, name, new):
+    async for gap in gaps:
         try:
             while header is None or header.next_offset <= gap.start:
                 if (header := next(headers, None)) is None:
@@ -180,6 +212,14 @@ async def _first_lost(folder: Folder, name: TopicPartition, old: PartitionCopy, 
         if header.base_offset < gap.stop:
             return max(header.base_offset, gap.start)
     return -1
+
+
+async def _within(gaps: AsyncIterator[range], spans: Sequence[range]) -> AsyncIterator[range]:
+    spans = sorted(set(spans), key=lambda span: span.start)
+    async for gap in gaps:
+        for span in spans:
+            if common := range(max(gap.start, span.start), min(gap.stop, span.stop)):
+                yield common
 
 
 async def _gaps(folder: Folder, name: TopicPartition, copy: PartitionCopy) -> AsyncIterator[range]:

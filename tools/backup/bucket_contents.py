@@ -18,10 +18,11 @@ from cluster.metadata.image import MetadataImage
 from cluster.metadata.remote_log import COPIES_MARK, ENABLE, UNFINISHED_RESTORE, is_compacted, is_set
 from cluster.metadata.serde import codec
 from cluster.metadata.snapshot import MetadataSnapshot, image_of
-from cluster.metadata.topic_names import INTERNAL_TOPICS, SCHEMAS
+from cluster.metadata.topic_names import INTERNAL_TOPICS, REPLAY_LEDGER, SCHEMAS
 from cluster.records.batch import iterate_batches
 from cluster.seams import ObjectMissing
 from tools.backup.bucket_groups import behind, not_beyond, within_logs
+from tools.backup.bucket_histories import other_history
 from tools.backup.manifest import (
     BackupError,
     Manifest,
@@ -54,6 +55,8 @@ class StoredLog(NamedTuple):
     manifest: RemoteManifest
     #: The segments after them in which a restore point lies, or its open transactions. They are downloaded.
     tail: tuple[RemoteSegment, ...] = ()
+    #: A committed manifest of another history of the partition, or "".
+    rival: str = ""
 
 
 class BucketContents(NamedTuple):
@@ -73,7 +76,7 @@ class BucketContents(NamedTuple):
     copies: dict[TopicIdPartition, PointLog]
     #: The groups that stand before their latest saved offsets.
     moved_back: set[str]
-    #: A sentence for each loss that is not one partition's.
+    #: A sentence for each loss that `find_losses` does not report.
     damage: list[str]
 
 
@@ -166,6 +169,8 @@ async def read_contents(
         cut, topic = cuts[key], partitions[key].topic
         is_cut = mode is RestoreMode.CONSISTENT and topic != SCHEMAS
         log = await _read_log(bucket, cluster, key) if topic in tiered else None
+        if log is not None and log.rival:
+            damage.append(_describe_histories(f"{topic}/{key.partition}", log))
         if cut.is_copy and (log is None or is_cut or log.manifest.end_offset < cut.end_offset):
             copies[key], start_offset, end_offset = cut, cut.start_offset, cut.end_offset
         elif log is None:
@@ -192,15 +197,25 @@ async def read_contents(
         end_offset = max((header.next_offset for _, header in iterate_batches(schemas)), default=0)
         ranges[TopicIdPartition(metadata.topic_ids[SCHEMAS], 0)] = PartitionCopy(end_offset=end_offset)
         kept.add(SCHEMAS)
+    is_past_point = any(ranges[key].end_offset > cuts[key].end_offset for key in logs if keys[key].topic != SCHEMAS)
     manifest = Manifest(
         fingerprint=cluster[:-1],
         taken_ms=max([point.taken_ms if point else 0, *(each.manifest.complete_ms for each in logs.values())]),
         metadata=metadata,
         partitions=ranges,
         groups=groups,
+        lacks_replays=REPLAY_LEDGER in metadata.topic_ids and (REPLAY_LEDGER not in kept or is_past_point),
     )
     omitted = metadata.topic_ids.keys() - kept - INTERNAL_TOPICS
     return BucketContents(only_topics(manifest, kept), logs, schemas, omitted, mode, point, copies, moved_back, damage)
+
+
+def _describe_histories(partition: str, log: StoredLog) -> str:
+    return (
+        f"{partition} has two histories, because the cluster went back to snapshots or a copy of its disks used the "
+        f"store: see {log.rival}. --allow-missing takes {log.name.rpartition('/')[2]}. To choose, delete the objects "
+        f"*{names.COMMITTED_SUFFIX} of the unwanted history, which their times tell apart"
+    )
 
 
 async def _read_point(bucket: Bucket, cluster: str) -> Point | None:
@@ -253,7 +268,9 @@ async def _read_log(bucket: Bucket, cluster: str, key: TopicIdPartition) -> Stor
             break
         name = directory + found[-1].rpartition(".")[0]
         try:
-            return StoredLog(name, await bucket.read_manifest(name))
+            manifest = await bucket.read_manifest(name)
+            rival = await other_history(bucket, directory, committed, manifest)
+            return StoredLog(name, manifest, rival=rival and directory + rival)
         except ObjectCorrupt:
             break
         except ObjectMissing:

@@ -14,7 +14,7 @@ from cluster.bucket.points import stored_topics
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, TopicPartition
 from cluster.metadata.remote_log import COPIED_TOPICS, ENABLE, is_set
-from cluster.metadata.topic_names import SCHEMAS
+from cluster.metadata.topic_names import REPLAY_LEDGER, SCHEMAS
 from cluster.records.batch import iterate_batches, parse_header
 from cluster.seams import ObjectMissing
 from tools.backup.bucket_check import find_losses
@@ -37,8 +37,6 @@ class BucketRestore(ClusterRestore):
         super().__init__(admin, contents.manifest, options, progress)
         self._bucket = bucket
         self._contents = contents
-        #: After `prepare`, a sentence for each partition that lacks records.
-        self.losses: dict[TopicPartition, str] = {}
         #: The partitions of which an object cannot be downloaded. They get none of their downloads.
         self._unreadable: set[TopicIdPartition] = set()
 
@@ -73,7 +71,8 @@ class BucketRestore(ClusterRestore):
         if (log := self._contents.logs.get(key)) is None or not log.manifest.entries:
             return LogSurvey()
         max_timestamp = max(each.max_timestamp for each in log.manifest.entries)
-        return LogSurvey(log.manifest.end_offset, max_timestamp, unmarked=log.manifest.unmarked)
+        epochs = list(log.manifest.epochs)
+        return LogSurvey(log.manifest.end_offset, max_timestamp, unmarked=log.manifest.unmarked, epochs=epochs)
 
     def _leave_out_downloads(self, key: TopicIdPartition, name: TopicPartition, reason: str) -> None:
         """A partial topic snapshot would bring back deleted keys, and any partial log could lack a marker."""
@@ -95,6 +94,7 @@ class BucketRestore(ClusterRestore):
     async def _note_uncopied_topics(self) -> None:
         """The old brokers may have had the setting in their files, which no restore brings."""
         copied = {name.topic for key, name in user_partitions(self._source) if key in self._contents.copies}
+        copied.discard(REPLAY_LEDGER)
         if not copied:
             return
         if not (patterns := self._source.cluster_value(COPIED_TOPICS)):
@@ -133,6 +133,13 @@ class BucketRestore(ClusterRestore):
             end_offset = max(header.next_offset for _, header in iterate_batches(data))
         if closing := self._surveys[key].closing_batches(copy.end_offset, self._manifest.taken_ms):
             await send(closing, previous_end_offset=end_offset)
+
+    async def _ledger_batches(self, key: TopicIdPartition) -> AsyncIterator[bytes]:
+        try:
+            async for content in self._downloads(key):
+                yield content
+        except (ObjectMissing, ObjectCorrupt):
+            self._lacks_replays = True
 
     async def _batches(self, key: TopicIdPartition) -> AsyncIterator[bytes]:
         """Yield the batches that the new cluster does not read from the store, as many at once as a request takes."""

@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, 
 from functools import partial
 from typing import Final
 
-from client.admin.admin import Admin
+from client.admin.admin import Admin, ResourceType
 from client.admin.cluster import DamagedOffsets
 from client.admin.health import unreadable_offsets
 from client.errors import failure
@@ -27,7 +27,9 @@ from cluster.wire.messages.backup import (
     RestoreMetadataRequest,
     RestoreRemoteLogRequest,
 )
+from cluster.wire.messages.configs import DescribeConfigsRequest, DescribeConfigsResource, ListConfigResourcesRequest
 from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData
+from cluster.wire.messages.log_dirs import DescribeLogDirsRequest
 from cluster.wire.messages.offsets import OffsetFetchRequest, OffsetFetchRequestGroup
 from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from cluster.wire.messages.share_groups import DescribeShareGroupOffsetsRequest, ShareOffsetsQuery
@@ -36,6 +38,8 @@ from tools.backup.manifest import BackupError, GroupOffsets
 
 GROUPS_PER_PAGE: Final = 500
 _LAST_FETCH_VERSION_WITH_NAMES: Final = 9
+#: The source of a config that is set on its group, in DescribeConfigs.
+_GROUP_CONFIG_SOURCE: Final = 8
 _READ_RETRIABLE: Final = TRANSIENT | {ErrorCode.REQUEST_TIMED_OUT}
 #: Sending a restore request twice does no harm, so an unknown outcome is retried too.
 _WRITE_RETRIABLE: Final = TRANSIENT_OR_UNKNOWN_TOPIC | {
@@ -141,6 +145,57 @@ class BackupAdmin(Admin):
         log_dirs = await self.describe_log_dirs([self._cluster.leader_of(topic, key.partition)])
         return next((each for each in unreadable_offsets([topic], log_dirs) if each.partition == key), None)
 
+    async def given_up_offsets(self) -> list[DamagedOffsets]:
+        """Return what `topic give-up` has removed. Apache Kafka and releases before 0.10.0 report nothing."""
+        deadline, request = self._cluster.deadline(), DescribeLogDirsRequest(topics=None, include_strays=True)
+
+        async def attempt() -> list[DamagedOffsets]:
+            brokers = (await self.describe_cluster()).brokers
+            responses = [await self._call(broker.node_id, request, deadline) for broker in brokers]
+            return [
+                DamagedOffsets(
+                    partition=TopicPartition(each.topic, each.partition_index),
+                    first_offset=each.first_offset,
+                    last_offset=each.last_offset,
+                    is_lost=True,
+                )
+                for response in responses
+                for result in response.results
+                for each in result.given_up
+            ]
+
+        return await self._cluster.retrying(attempt, deadline, _READ_RETRIABLE)
+
+    async def group_configs(self, is_selected: Callable[[str], bool]) -> dict[str, dict[str, str] | None]:
+        """Return what is set on each selected group, or None if that is denied. Kafka lists these groups since 4.1."""
+        deadline = self._cluster.deadline()
+
+        async def attempt() -> dict[str, dict[str, str] | None]:
+            listed = await self._call(None, ListConfigResourcesRequest(resource_types=[ResourceType.GROUP]), deadline)
+            if listed.error_code:
+                raise failure(listed.error_code, "the configs of groups")
+            resources = [
+                DescribeConfigsResource(
+                    resource_type=ResourceType.GROUP, resource_name=each.resource_name, configuration_keys=None
+                )
+                for each in listed.config_resources
+                if each.resource_type == ResourceType.GROUP and is_selected(each.resource_name)
+            ]
+            configs: dict[str, dict[str, str] | None] = {}
+            for result in (await self._call(None, DescribeConfigsRequest(resources=resources), deadline)).results:
+                if result.error_code not in (ErrorCode.NONE, ErrorCode.GROUP_AUTHORIZATION_FAILED):
+                    raise failure(result.error_code, result.resource_name)
+                own = {it.name: it.value or "" for it in result.configs if it.config_source == _GROUP_CONFIG_SOURCE}
+                configs[result.resource_name] = None if result.error_code else own
+            return configs
+
+        try:
+            return await self._cluster.retrying(attempt, deadline, _READ_RETRIABLE)
+        except KafkaError as error:
+            if error.code is not ErrorCode.UNSUPPORTED_VERSION:
+                raise
+            return {}
+
     async def all_group_offsets(
         self,
         *,
@@ -226,7 +281,13 @@ class BackupAdmin(Admin):
         return groups
 
     async def fetch_batches(
-        self, key: TopicPartition, topic_id: Uuid, offset: int, last_epoch: int, max_bytes: int | None = None
+        self,
+        key: TopicPartition,
+        topic_id: Uuid,
+        offset: int,
+        last_epoch: int,
+        max_bytes: int | None = None,
+        isolation_level: int = READ_UNCOMMITTED,
     ) -> PartitionData:
         """Fetch from the leader. Unless `last_epoch` is -1, it checks that its log has not diverged below `offset`."""
         deadline = self._cluster.deadline()
@@ -240,7 +301,8 @@ class BackupAdmin(Admin):
                 last_fetched_epoch=last_epoch,
                 partition_max_bytes=max_bytes or CHUNK_BYTES,
             )
-            request = FetchRequest(topics=[FetchTopic(topic=key.topic, topic_id=topic_id, partitions=[wanted])])
+            topics = [FetchTopic(topic=key.topic, topic_id=topic_id, partitions=[wanted])]
+            request = FetchRequest(isolation_level=isolation_level, topics=topics)
             response = await connection.call(request, timeout_ms=self._request_timeout_ms(deadline))
             data = next((each for topic in response.responses for each in topic.partitions), None)
             if data is None and response.throttle_time_ms:

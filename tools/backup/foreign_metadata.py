@@ -34,6 +34,8 @@ class ForeignMetadata:
         self._is_selected = is_selected
         #: Whether the copies have an object store, so that tiered topics stay tiered.
         self.keeps_tiering = False
+        #: Whether the caller copies the configs of groups.
+        self.has_group_configs = False
         #: What the last `read` had to leave out.
         self.omitted: set[str] = set()
         #: What a copy assumes about the cluster, as sentences.
@@ -41,9 +43,17 @@ class ForeignMetadata:
         #: The configs that each topic of the last `read` inherits. The image has those that the topic sets.
         self.inherited: Mapping[str, Mapping[str, str]] = {}
 
+    @property
+    def may_describe_cluster(self) -> bool:
+        """After `read`. Listing the ACLs needs just that right."""
+        return f"ACLs ({ErrorCode.CLUSTER_AUTHORIZATION_FAILED.name})" not in self.omitted
+
     async def read(self) -> tuple[str, MetadataImage]:
         """Return the cluster's fingerprint, and the metadata that this user may see."""
-        self.omitted = {"passwords", "configs of brokers and groups"}
+        self.omitted = {
+            "passwords",
+            "configs of brokers" if self.has_group_configs else "configs of brokers and groups",
+        }
         cluster_id = (await self._admin.describe_cluster()).cluster_id or ""
         topics = {topic.name: topic for topic in await self._admin.list_topics(internal=True)}
         if any(topic.topic_id == ZERO_UUID for topic in topics.values()):

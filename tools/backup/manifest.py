@@ -9,7 +9,7 @@ import json
 import re
 import time
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import asdict, dataclass, fields, replace
+from dataclasses import asdict, dataclass, field, fields, replace
 from io import BufferedIOBase
 from typing import Any, Final, TypeVar
 
@@ -58,6 +58,8 @@ class PartitionCopy:
     is_compacted: bool = False
     #: The size of the files after the last run that copied the whole partition.
     first_size_bytes: int = 0
+    #: The producers whose last transaction is committed but has no marker. None if the files were not searched.
+    unmarked_commits: tuple[int, ...] | None = None
 
     @property
     def size_bytes(self) -> int:
@@ -88,6 +90,10 @@ class Manifest:
     skipped: frozenset[TopicPartition] = frozenset()
     #: The partitions that lack records which a group has yet to read, because they were deleted during the run.
     overtaken: frozenset[TopicPartition] = frozenset()
+    #: Whether the cluster had a replay ledger that is left out, or that is older than the other topics.
+    lacks_replays: bool = False
+    #: The topic configs whose defaults come from the brokers' files, which the metadata lacks.
+    file_defaults: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def size_bytes(self) -> int:
@@ -165,6 +171,8 @@ def render_manifest(manifest: Manifest) -> bytes:
         ],
         "skipped": sorted(manifest.skipped),
         "overtaken": sorted(manifest.overtaken),
+        "lacks_replays": manifest.lacks_replays,
+        "file_defaults": manifest.file_defaults,
     }
     body = json.dumps(content).encode() + b"\n"
     return b"%s%d %s\n%s" % (
@@ -209,6 +217,8 @@ def _manifest(content: Any) -> Manifest:
         groups={_typed(item["group_id"], str): _group(item) for item in content["groups"]},
         skipped=_partitions(content.get("skipped", ())),
         overtaken=_partitions(content.get("overtaken", ())),
+        lacks_replays=_typed(content.get("lacks_replays", False), bool),
+        file_defaults={key: _typed(it, str) for key, it in _typed(content.get("file_defaults", {}), dict).items()},
     )
 
 
@@ -219,6 +229,8 @@ def _partitions(items: Any) -> frozenset[TopicPartition]:
 def _copy(item: Any) -> PartitionCopy:
     files = tuple(BatchFile(**_plain_fields(BatchFile, each)) for each in item["files"])
     copy = PartitionCopy(files=files, **_plain_fields(PartitionCopy, item))
+    if (producer_ids := item.get("unmarked_commits")) is not None:
+        copy = replace(copy, unmarked_commits=tuple(_typed(each, int) for each in producer_ids))
     if not all(BATCH_FILE_NAME.fullmatch(file.name) for file in files):
         raise ValueError("it names a file that cannot belong to a backup")
     if not 0 <= copy.start_offset <= copy.end_offset or any(file.end_offset > copy.end_offset for file in files):
@@ -236,7 +248,7 @@ def _group(item: Any) -> GroupOffsets:
 
 def _plain_fields(cls: Any, item: Any) -> dict[str, Any]:
     """Return the values in `item` for the number, text and flag fields of the dataclass `cls`."""
-    kinds: dict[str, Any] = {field.name: field.type for field in fields(cls)}
+    kinds: dict[str, Any] = {each.name: each.type for each in fields(cls)}
     return {name: _typed(item[name], kind) for name, kind in kinds.items() if kind in (int, str, bool)}
 
 

@@ -10,6 +10,14 @@ class Patterns(NamedTuple):
     included: tuple[str, ...] = ()
     excluded: tuple[str, ...] = ()
 
+    @property
+    def names(self) -> list[str] | None:
+        """All selected names, or None if wildcards leave them open."""
+        if "*" in self.excluded:
+            return []
+        is_open = not self.included or any(sign in pattern for pattern in self.included for sign in "*?[")
+        return None if is_open else list(filter(self.matches, self.included))
+
     def matches(self, name: str) -> bool:
         is_included = not self.included or any(fnmatchcase(name, pattern) for pattern in self.included)
         return is_included and not any(fnmatchcase(name, pattern) for pattern in self.excluded)

@@ -1,7 +1,7 @@
 """Restores a backup into a new cluster. The backup and the cluster are checked before the first write."""
 
 from abc import ABC, abstractmethod
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final, TypeVar
 
@@ -24,13 +24,17 @@ from cluster.metadata.balancing import DRAINED_BROKERS, JOINED_BROKERS
 from cluster.metadata.commands import UserCredential
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.mirroring import MIRROR_PARTITIONS, MIRROR_SOURCE, MIRROR_SWITCH
-from cluster.metadata.remote_log import COPIES_MARK, UNFINISHED_RESTORE
+from cluster.metadata.remote_log import COPIES_MARK, UNFINISHED_RESTORE, EpochStart
+from cluster.metadata.topic_names import REPLAY_LEDGER, SCHEMAS
+from cluster.records.batch import iterate_batches
 from tools.backup.calls import BackupAdmin
 from tools.backup.folder import Folder
-from tools.backup.inherited_configs import configs_to_set
+from tools.backup.inherited_configs import configs_to_set, is_less_safe
 from tools.backup.log_restore import restore_log
 from tools.backup.manifest import BackupError, GroupOffsets, Manifest, only_topics, user_partitions, user_topics
 from tools.backup.progress import Progress, work_through
+from tools.backup.records import CommittedRecords
+from tools.backup.replay_copy import LEDGER_PARTITION, CopiedTopic, LedgerReader, ReplayCopy
 from tools.backup.survey import LogSurvey, survey_backup
 
 T = TypeVar("T")
@@ -80,7 +84,8 @@ class ClusterRestore(ABC):
 
     def __init__(self, admin: BackupAdmin, manifest: Manifest, options: RestoreOptions, progress: Progress) -> None:
         self._admin = admin
-        self._manifest = manifest
+        #: With `adds_topics`, only the second keeps the topics that the cluster has.
+        self._manifest = self._whole_manifest = manifest
         self._source = manifest.metadata
         self._options = options
         self._progress = progress
@@ -88,6 +93,11 @@ class ClusterRestore(ABC):
         self._topics: list[NewTopic] = []
         self._created: dict[str, CreatedTopic] = {}
         self._surveys: dict[TopicIdPartition, LogSurvey] = {}
+        #: After `prepare`, a sentence for each partition that lacks records.
+        self.losses: dict[TopicPartition, str] = {}
+        #: The entries of the source's replay ledger, and whether some may be missing.
+        self._replays: dict[bytes, bytes] = {}
+        self._lacks_replays = manifest.lacks_replays or LEDGER_PARTITION in manifest.skipped
         #: The ways in which the restored cluster differs from the backup, as sentences.
         self.notes: list[str] = []
 
@@ -105,9 +115,11 @@ class ClusterRestore(ABC):
             self._keep_what_is_missing()
         self._plan_topics(len((await self._admin.describe_cluster()).brokers))
         await self._create_topics(validate_only=True)
+        await self._keep_file_defaults()
         await self._set_cluster_defaults(validate_only=True)
         await self._set_group_configs(validate_only=True)
         self._surveys = await self._survey()
+        await self._read_replays()
         self._note_expired_topics()
         await self._check_target()
 
@@ -123,6 +135,7 @@ class ClusterRestore(ABC):
         await work_through(user_partitions(self._source), self._restore_log)
         await self._check_logs()
         self._progress.begin("restoring groups, users, quotas and ACLs")
+        await self._restore_replays()
         await self._set_group_configs()
         await work_through(self._manifest.groups.items(), self._restore_group)
         await self._restore_users()
@@ -142,12 +155,18 @@ class ClusterRestore(ABC):
     async def _restore_log(self, partition: tuple[TopicIdPartition, TopicPartition]) -> None:
         """Give a partition its records."""
 
+    @abstractmethod
+    def _ledger_batches(self, key: TopicIdPartition) -> AsyncIterator[bytes]:
+        """Yield the batches of the source's replay ledger, also if that topic is not restored."""
+
     async def _set_unfinished(self, value: str | None) -> None:
         change = ConfigChange(UNFINISHED_RESTORE, value, AlterOperation.SET if value else AlterOperation.DELETE)
         await self._admin.alter_configs(ConfigResource(ResourceType.BROKER, ""), [change])
 
-    def _unused_producer_id(self) -> int:
-        return max([self._source.next_producer_id, *(each.max_producer_id + 1 for each in self._surveys.values())])
+    def _unused_producer_id(self, but_for_topic: str = "") -> int:
+        ignored_id = self._source.topic_ids.get(but_for_topic)
+        used = (survey.max_producer_id for key, survey in self._surveys.items() if key.topic_id != ignored_id)
+        return max(self._source.next_producer_id, max(used, default=-1) + 1)
 
     def _keep_what_is_missing(self) -> None:
         """The first restore has brought the users, ACLs, quotas and other configs. Older ones must not return."""
@@ -187,7 +206,8 @@ class ClusterRestore(ABC):
             )
         topics = user_topics(self._target)
         # Only a restore skips so many ids. In any other cluster, a producer could have the id of one in the records.
-        is_restored = self._target.next_producer_id >= self._unused_producer_id() + PRODUCER_ID_MARGIN // 2
+        # The registry has a fixed, high id, which says nothing about the cluster.
+        is_restored = self._target.next_producer_id >= self._unused_producer_id(SCHEMAS) + PRODUCER_ID_MARGIN // 2
         if self._options.adds_topics:
             if not is_restored:
                 raise BackupError(
@@ -269,16 +289,38 @@ class ClusterRestore(ABC):
             replicas = self._options.replicas or min(original, brokers)
             if replicas < original and self._options.replicas is None:
                 reduced.add(topic.name)
+            overrides = {} if topic.name == REPLAY_LEDGER else self._options.topic_configs
             self._topics.append(
                 NewTopic(
                     name=topic.name,
                     partitions=len(topic.partitions),
                     replication_factor=replicas,
-                    configs={**self._config_of(topic.name), **self._options.topic_configs},
+                    configs={**self._config_of(topic.name), **overrides},
                 )
             )
         if reduced:
             self.notes.append(f"reduced to {count(brokers, 'replica')}, one for each broker: {some_of(reduced)}")
+
+    async def _keep_file_defaults(self) -> None:
+        """Set on each topic what it inherited from the old brokers' files, where the new default is less safe."""
+        kept, dropped = set[str](), set[str]()
+        for index, topic in enumerate(self._topics):
+            configs = dict(topic.configs)
+            for entry in self._created[topic.name].configs:
+                key, former = entry.name, self._manifest.file_defaults.get(entry.name)
+                if former is None or former == entry.value or key in configs:
+                    continue
+                if key == "cleanup.policy" and self._was_tiered(topic.name):
+                    continue
+                if is_less_safe(key, entry.value or "", former):
+                    configs[key] = former
+                (kept if key in configs else dropped).add(f"{key}={former}")
+            self._topics[index] = replace(topic, configs=configs)
+        if kept:
+            self.notes.append(f"set on the topics, as the old brokers' files had it: {', '.join(sorted(kept))}")
+            await self._create_topics(validate_only=True)
+        if dropped:
+            self.notes.append(f"the new brokers lack these defaults of the old ones: {', '.join(sorted(dropped))}")
 
     async def _create_topics(self, *, validate_only: bool = False) -> None:
         for topics in in_requests(self._topics):
@@ -303,6 +345,33 @@ class ClusterRestore(ABC):
             if kind is records.ResourceType.GROUP:
                 resource = ConfigResource(ResourceType.GROUP, name)
                 await self._admin.alter_configs(resource, _changes(values), validate_only=validate_only)
+
+    # The replay ledger.
+
+    async def _read_replays(self) -> None:
+        if (topic_id := self._whole_manifest.metadata.topic_ids.get(REPLAY_LEDGER)) is not None:
+            key, committed = TopicIdPartition(topic_id, LEDGER_PARTITION.partition), CommittedRecords()
+            async for data in self._ledger_batches(key):
+                for position, header in iterate_batches(data):
+                    self._replays |= {it.key or b"": it.value or b"" for it in committed.add(data, header, position)}
+        self._lacks_replays |= LEDGER_PARTITION in self.losses
+        if self._lacks_replays:
+            self.notes.append(
+                f"{REPLAY_LEDGER} is missing or older than the records, so `replay` and `group redrive` need "
+                "--in-doubt for the restored records that they do not know as sent"
+            )
+
+    async def _restore_replays(self) -> None:
+        async def original_epochs(name: TopicPartition, _: range) -> list[EpochStart]:
+            return self._surveys[TopicIdPartition(self._source.topic_ids[name.topic], name.partition)].epochs
+
+        copy = ReplayCopy(self._admin, original_epochs, self.losses)
+        topics = [CopiedTopic(each, self._created[each.name].topic_id) for each in user_topics(self._source)]
+        if self._replays or self._lacks_replays:
+            await copy.write(self._replays, topics, self._admin.cluster.clock.wall_ms() if self._lacks_replays else 0)
+        # The first restore may have brought later entries for the topics that are added now.
+        if (ledger := self._target.topic(REPLAY_LEDGER)) is not None:
+            await copy.write(await LedgerReader(self._admin).read(ledger.topic_id), topics, 0)
 
     # Groups and users.
 
@@ -348,6 +417,11 @@ class Restore(ClusterRestore):
         copy, topic_id = self._manifest.partitions[key], self._created[name.topic].topic_id
         closing = self._surveys[key].closing_batches(copy.end_offset, self._manifest.taken_ms)
         await restore_log(self._admin, self._folder, self._progress, name, topic_id, copy, closing)
+
+    async def _ledger_batches(self, key: TopicIdPartition) -> AsyncIterator[bytes]:
+        for data, batches in self._folder.read(self._whole_manifest.partitions[key], LEDGER_PARTITION):
+            for position, header in batches:
+                yield data[position : position + header.size]
 
 
 def in_requests(topics: Sequence[NewTopic]) -> Iterator[list[NewTopic]]:

@@ -6,6 +6,7 @@ from typing import Final
 
 from cluster.bucket.manifest import UnmarkedTxn
 from cluster.ids import TopicIdPartition
+from cluster.metadata.remote_log import EpochStart
 from cluster.records.batch import NO_TIMESTAMP, BatchHeader, parse_header, stamp
 from cluster.records.record import ControlType, EndTxnMarker, assemble, build_empty_batch, build_end_txn_marker
 from tools.backup.folder import Folder
@@ -26,8 +27,10 @@ class LogSurvey:
     max_producer_id: int = -1
     #: The producer epoch of each open transaction, by producer id.
     open_transactions: dict[int, int] = field(default_factory=dict)
-    #: The transactions that have ended, but whose markers the object store lacks.
+    #: The transactions that have ended, but whose markers the object store or the backup lacks.
     unmarked: tuple[UnmarkedTxn, ...] = ()
+    #: The leader epochs of the original log. A restore gives the batches others.
+    epochs: list[EpochStart] = field(default_factory=list)
 
     @property
     def missing_markers(self) -> list[UnmarkedTxn]:
@@ -35,6 +38,8 @@ class LogSurvey:
 
     def add(self, header: BatchHeader) -> None:
         self.end_offset = header.next_offset
+        if not self.epochs or self.epochs[-1].leader_epoch != header.leader_epoch:
+            self.epochs.append(EpochStart(header.leader_epoch, header.base_offset))
         self.max_timestamp = max(self.max_timestamp, header.latest_timestamp)
         if self.max_producer_id < header.producer_id < PRODUCER_ID_MAX:
             self.max_producer_id = header.producer_id
@@ -73,4 +78,6 @@ async def survey_backup(folder: Folder, manifest: Manifest, progress: Progress) 
                     survey.add(header)
             progress.advance(len(chunk.data), len(chunk.data))
             await asyncio.sleep(0)
+        committed = sorted(survey.open_transactions.keys() & set(copy.unmarked_commits or ()))
+        survey.unmarked = tuple(UnmarkedTxn(it, survey.open_transactions.pop(it), is_aborted=False) for it in committed)
     return surveys

@@ -4,6 +4,7 @@ from typing import Final, NamedTuple
 
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.remote_log import COPY_DISABLE, is_set
+from cluster.metadata.topic_names import REPLAY_LEDGER
 from tools.backup.manifest import BackupError, metadata_of_topics, user_topics
 from tools.backup.patterns import Patterns
 
@@ -12,12 +13,16 @@ class TopicChoice(NamedTuple):
     patterns: Patterns = Patterns()
     skip_tiered: bool = False
 
+    def matches(self, name: str) -> bool:
+        """The replay ledger describes the records of all topics, so only its own name excludes it."""
+        return name not in self.patterns.excluded if name == REPLAY_LEDGER else self.patterns.matches(name)
+
     def left_out(self, metadata: MetadataImage) -> set[str]:
         """A topic that only asks for tiering, or has stopped its uploads, does not count as tiered."""
         return {
             topic.name
             for topic in user_topics(metadata)
-            if not self.patterns.matches(topic.name)
+            if not self.matches(topic.name)
             or (
                 self.skip_tiered
                 and all(each.is_tiered for each in topic.partitions)

@@ -7,6 +7,7 @@ from client.wording import count
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.mirroring import is_read_only, source_of
+from cluster.metadata.topic_names import REPLAY_LEDGER
 from cluster.security.acls import WILDCARD, Acl, AclFilter, AclResourceType, PatternType, Permission, covers
 from cluster.security.quotas import QuotaEntity
 from tools.backup.calls import BackupAdmin
@@ -121,7 +122,8 @@ class _Topics:
     def __init__(self, destination: MetadataImage, cluster_id: str) -> None:
         states = {topic.name: destination.mirror_state(topic.name) for topic in user_topics(destination)}
         copies = {name for name, state in states.items() if (of := source_of(state)) and of.cluster_id == cluster_id}
-        self.writable = {name for name, state in states.items() if not is_read_only(state) and name != LEDGER_TOPIC}
+        self.writable = {name for name, state in states.items() if not is_read_only(state)}
+        self.writable -= {LEDGER_TOPIC, REPLAY_LEDGER}
         self.read_only, self.switched = copies - self.writable, copies & self.writable
 
     def would_disturb(self, acl: Acl, *, is_added: bool) -> bool:

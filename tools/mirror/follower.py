@@ -10,6 +10,8 @@ from client.offsets import EARLIEST, LATEST
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from cluster.metadata.image import MetadataImage
+from cluster.metadata.mirroring import is_read_only
+from cluster.metadata.topic_names import REPLAY_LEDGER
 from cluster.wire.messages.fetch import PartitionData
 from tools.backup.calls import BackupAdmin
 from tools.backup.foreign_metadata import ForeignMetadata
@@ -20,11 +22,14 @@ from tools.backup.restore import some_of
 from tools.mirror.access import AccessCopy
 from tools.mirror.checkpoints import Checkpoint, read_checkpoints, write_checkpoints
 from tools.mirror.errors import MirrorError, SourceError, at_source, describe_failure
+from tools.mirror.group_configs import GroupConfigCopy
 from tools.mirror.groups import GroupCopy
+from tools.mirror.hidden import find_hidden
 from tools.mirror.ledger import Item, Kind, Ledger
 from tools.mirror.live_keys import uncompared_below
 from tools.mirror.options import MirrorOptions
 from tools.mirror.partition import Bounds, PartitionMirror
+from tools.mirror.replays import MirroredReplays
 from tools.mirror.schema_ids import SCHEMAS_TOPIC, SchemaIds
 from tools.mirror.switched import SwitchedTopics
 from tools.mirror.topics import TopicCopies, TopicPlan, describe_renewal, is_selected, plan_topics
@@ -56,7 +61,10 @@ class Mirror:
         self.destination = destination
         self.options = options
         self._report = report
-        self._metadata = metadata = ForeignMetadata(source, partial(is_selected, options))
+        self._metadata = metadata = ForeignMetadata(source, self._needs_config)
+        metadata.has_group_configs = True
+        #: Whether a release before 0.10.0 has mirrored the replay ledger as a topic.
+        self._mirrors_replay_ledger = False
         self._ledger = ledger = Ledger(destination)
         self._topics = TopicCopies(
             destination, ledger, options, inherited=lambda name: metadata.inherited.get(name, {}), note=self.note
@@ -65,6 +73,8 @@ class Mirror:
         self._switched = SwitchedTopics(source, destination, ledger)
         self._schemas = SchemaIds(source, destination, self.note)
         self.groups = GroupCopy(source, destination, ledger, options, self.note)
+        self._group_configs = GroupConfigCopy(source, destination, ledger, options.groups, self.note)
+        self._replays = MirroredReplays(source, destination, self.note)
         self._fetches = asyncio.Semaphore(_FETCHES_AT_ONCE)
         self._throttled_until_ms = 0.0
         self._notes: set[str] = set()
@@ -74,6 +84,8 @@ class Mirror:
         self._group_failures: list[str] = []
         #: Why the last round could not compare switched topics or schemas.
         self.check_failures: list[str] = []
+        #: What the source hides from this user, and a switch must know. The source logs denials, so a run asks once.
+        self.hidden: list[str] = []
         self.image = MetadataImage()
         self.plan = TopicPlan()
         self.partitions: dict[TopicPartition, PartitionMirror] = {}
@@ -123,8 +135,16 @@ class Mirror:
         """Check both clusters, without changing anything."""
         _, destination = await self.destination.export_metadata()
         self._metadata.keeps_tiering = await self.destination.has_store()
+        self._mirrors_replay_ledger = is_read_only(destination.mirror_state(REPLAY_LEDGER))
         with at_source():
             _, self.image = await self._metadata.read()
+            self.hidden = await find_hidden(
+                self.source,
+                self.options,
+                self.note,
+                may_describe_cluster=self._metadata.may_describe_cluster,
+                has_registry=SCHEMAS_TOPIC in destination.topic_ids,
+            )
         # Cluster ids can be equal in different clusters, but topic ids are random.
         if not self.image.topics.keys().isdisjoint(destination.topics):
             raise MirrorError("the source and the destination are the same cluster -> name the destination with -b")
@@ -141,6 +161,9 @@ class Mirror:
         for pattern in self.options.topics.included:
             if not any(map(Patterns((pattern,)).matches, self.image.topic_ids)):
                 self.note(f"--topic {pattern} matches no topic of the source")
+
+    def _needs_config(self, topic: str) -> bool:
+        return self._mirrors_replay_ledger if topic == REPLAY_LEDGER else is_selected(self.options, topic)
 
     async def _check(self, plan: TopicPlan, destination: MetadataImage) -> None:
         """Add the problems that the metadata does not show. A failure must not keep records from being copied."""
@@ -301,6 +324,11 @@ class Mirror:
 
     async def _copy_groups_and_compare_keys(self) -> None:
         await self.copy_groups()
+        for what, copy in (("the configs of groups", self.copy_group_configs), ("the replays", self.copy_replays)):
+            try:
+                await copy()
+            except KafkaError as error:
+                self._group_failures.append(f"{what} are not copied: {describe_failure(error)}")
         # The next `refresh` reports a ledger that cannot be read.
         with suppress(KafkaError):
             await self.compare_keys()
@@ -311,6 +339,12 @@ class Mirror:
             self._group_failures = []
         except KafkaError as error:
             self._group_failures = [f"the offsets of groups are not copied: {describe_failure(error)}"]
+
+    async def copy_group_configs(self) -> None:
+        await self._group_configs.update(self.image.cluster_id)
+
+    async def copy_replays(self) -> None:
+        await self._replays.update(self.image, self.plan.mirrored)
 
     def _report_problems(self) -> None:
         failures = list(dict.fromkeys(self.failures))[:_FAILURES_SHOWN]

@@ -18,7 +18,7 @@ from cluster.ids import TopicPartition, Uuid
 from cluster.metadata.topic_names import MIRROR_LEDGER
 from cluster.records.record import NewRecord, build_batch
 from tools.backup.calls import BackupAdmin
-from tools.mirror.records import RecordReader
+from tools.backup.records import RecordReader
 
 T = TypeVar("T")
 
@@ -41,7 +41,10 @@ class Kind(StrEnum):
     ACL = "acl"
     QUOTA = "quota"
     CONFIG = "config"
+    GROUP_CONFIG = "group config"
     OFFSET = "offset"
+    #: The source has a selected topic of this name that the mirror could not create.
+    UNCOPIED = "uncopied"
     #: The ledger has had this mirrored topic's items since the topic was created. Topics mirrored by 0.5 lack this.
     TRACKED = "tracked"
     #: This mirrored topic has all records that its source had when the mirror read the groups' offsets.
@@ -54,11 +57,15 @@ class Kind(StrEnum):
     COMPARED = "compared"
 
 
+#: The owner of these items is the source's cluster id.
+_OF_CLUSTER: Final = (Kind.ACL, Kind.QUOTA, Kind.GROUP_CONFIG, Kind.UNCOPIED)
+
+
 class Item(NamedTuple):
     """The key of one entry of the ledger."""
 
     kind: Kind
-    #: The source's cluster id for an ACL or a quota, and otherwise the id of the mirrored topic in hexadecimal.
+    #: The source's cluster id, or the id of the mirrored topic in hexadecimal.
     owner: str
     name: tuple[str | int | None, ...] = ()
 
@@ -148,7 +155,7 @@ class Ledger:
         A topic counts as deleted only if two calls in a row lack it, as another mirror may just have created it.
         """
         owners = {topic_id.hex() for topic_id in topic_ids}
-        items = [item for item in written if item.kind not in (Kind.ACL, Kind.QUOTA) and item.owner not in owners]
+        items = [item for item in written if item.kind not in _OF_CLUSTER and item.owner not in owners]
         await self._append((item, (None,), ()) for item in items if item.owner in self._missing_copies)
         self._missing_copies = {item.owner for item in items}
 

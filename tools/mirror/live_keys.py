@@ -10,9 +10,9 @@ from typing import Final
 from client.offsets import EARLIEST
 from cluster.ids import TopicPartition, Uuid
 from tools.backup.calls import BackupAdmin
+from tools.backup.records import RecordReader
 from tools.mirror.errors import at_source
 from tools.mirror.ledger import Item, Kind, Written
-from tools.mirror.records import RecordReader
 
 #: A partition with more keys is read several times, for a share of its keys each.
 _KEYS_IN_MEMORY: Final = 1_000_000

@@ -18,3 +18,4 @@ class MirrorOptions:
     skip_acls: bool = False
     skip_quotas: bool = False
     skip_schemas: bool = False
+    skip_hidden_groups: bool = False

@@ -11,9 +11,9 @@ from cluster.ids import TopicPartition, Uuid, format_uuid
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.mirroring import is_read_only, source_of
 from tools.backup.calls import BackupAdmin
+from tools.backup.records import RecordReader
 from tools.backup.restore import some_of
 from tools.mirror.errors import at_source
-from tools.mirror.records import RecordReader
 from tools.mirror.used_ids import UsedIds
 
 SCHEMAS_TOPIC: Final = "_schemas"
@@ -84,21 +84,15 @@ def _with_other_imports(theirs: Collection[_Version], ours: Collection[_Version]
 class SchemaIds:
     def __init__(self, source: BackupAdmin, destination: BackupAdmin, note: Callable[[str], None]) -> None:
         self._theirs, self._ours = _Registry(source), _Registry(destination)
-        self._source = source
         self._note = note
         self._used_ids = UsedIds(source)
-        #: The source logs each denied request, so a run asks only once.
-        self._is_access_checked = False
 
     async def find_problems(
         self, source: MetadataImage, destination: MetadataImage, topics: Collection[str]
     ) -> dict[str, str]:
         """Return a sentence for each of `topics` whose records may be misread. Raises BackupError and KafkaError."""
         original, own = source.topic(SCHEMAS_TOPIC), destination.topic(SCHEMAS_TOPIC)
-        if not topics:
-            return {}
-        if original is None:
-            await self._note_if_hidden()
+        if not topics or original is None:
             return {}
         state = destination.mirror_state(SCHEMAS_TOPIC)
         origin = source_of(state) if is_read_only(state) else None
@@ -142,17 +136,3 @@ class SchemaIds:
     async def _sample(self, source: MetadataImage, topics: Collection[str]) -> dict[str, set[str]]:
         with at_source():
             return {each.name: await self._used_ids.of(each) for each in map(source.topic, topics) if each is not None}
-
-    async def _note_if_hidden(self) -> None:
-        """A source without a registry denies the topic too, so a denial must not stop the switch."""
-        if self._is_access_checked:
-            return
-        with at_source():
-            found = (await self._source.describe_topics([SCHEMAS_TOPIC])).get(SCHEMAS_TOPIC)
-        self._is_access_checked = True
-        if isinstance(found, KafkaError) and found.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED:
-            self._note(
-                f"schemas are neither copied nor compared, because this user may not describe {SCHEMAS_TOPIC} at the "
-                "source; the destination's registry may misread copied records -> grant Read and DescribeConfigs on "
-                "that topic, or add --skip-schemas if the source has no registry"
-            )

@@ -13,9 +13,9 @@ from client.offsets import LATEST, READ_COMMITTED, READ_UNCOMMITTED
 from client.wording import count
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
-from cluster.metadata.image import TopicImage
-from cluster.metadata.mirroring import MIRROR_SWITCH, MirrorSwitch, is_read_only, source_of
-from cluster.metadata.topic_names import CONSUMER_OFFSETS
+from cluster.metadata.image import MetadataImage, TopicImage
+from cluster.metadata.mirroring import MIRROR_SWITCH, MirrorSource, MirrorSwitch, is_read_only, source_of
+from cluster.metadata.topic_names import CONSUMER_OFFSETS, REPLAY_LEDGER
 from tools.backup.calls import BackupAdmin
 from tools.backup.manifest import GroupOffsets, user_topics
 from tools.backup.progress import work_through
@@ -56,6 +56,8 @@ async def switch(mirror: Mirror) -> SwitchResult:
         raise MirrorError(f"{_NOT_SWITCHED}: {reason}") from None
     topics = [copy for _, copy in mirror.plan.mirrored]
     await _make_writable(mirror.destination, topics, ends, producers)
+    if any(topic.name == REPLAY_LEDGER for topic in topics):
+        await mirror.copy_replays()
     try:
         late = _differing(ends, await _source_end_offsets(mirror, ends))
     except KafkaError as error:
@@ -112,9 +114,25 @@ async def force_switch(
     read_ms = min((checkpoints[key].read_ms if key in checkpoints else 0 for key in ids), default=0)
     since = f"in the last {count((now_ms - read_ms) // 1000 + 1, 'second')}" if read_ms else "since the mirror last ran"
     if topics:
-        report(f"records and commits that the source got {since} may be missing, so groups may read records again")
+        report(f"topics, records and commits that the source got {since} may be missing")
+        report("groups may read records again, also older ones: their offsets are copied only after all their output")
         await _report_unverified(destination, topics, report, is_partly_moved=is_partly_moved)
     return topics
+
+
+async def check_all_were_copied(destination: BackupAdmin, options: MirrorOptions) -> None:
+    """After a forced switch, raise MirrorError for the selected topics that the mirror knew but has not created."""
+    try:
+        (_, image), written = await Ledger(destination).around(destination.export_metadata)
+    except KafkaError as error:
+        raise MirrorError(f"the topics are switched, but whether the source had more is unknown: {error}") from None
+    clusters, mirrored = _mirrored_from(image, options.servers)
+    known = {str(item.name[0]) for item in written if item.kind is Kind.UNCOPIED and item.owner in clusters}
+    if names := sorted(filter(options.topics.matches, known - mirrored)):
+        raise MirrorError(
+            f"the mirrored topics are switched, but these topics of the source were never copied: {', '.join(names)} "
+            "-> create or restore them; --exclude-topic accepts their absence"
+        )
 
 
 async def _report_unverified(
@@ -134,6 +152,8 @@ async def _report_unverified(
     with suppress(KafkaError):
         if unreadable := await _unreadable(destination, {each.name for each in topics}):
             report(f"{unreadable} are corrupt or missing -> see blumfeld cluster status")
+        if given_up := await _given_up(destination, {each.name for each in topics}):
+            report(f"{given_up} were given up here, so their records are missing")
     for each in topics:
         if any(uncompared_below(written, each.topic_id, number) for number in range(len(each.partitions))):
             report(f"{each.name} may have keys that the source has deleted")
@@ -147,21 +167,32 @@ async def _unreadable(destination: BackupAdmin, topics: Collection[str]) -> str:
     return some_of(set(map(str, unreadable_offsets(described, log_dirs))))
 
 
+async def _given_up(destination: BackupAdmin, topics: Collection[str]) -> str:
+    return some_of({str(each) for each in await destination.given_up_offsets() if each.partition.topic in topics})
+
+
+def _origins(image: MetadataImage) -> dict[str, MirrorSource]:
+    return {each.name: origin for each in user_topics(image) if (origin := source_of(image.mirror_state(each.name)))}
+
+
+def _mirrored_from(image: MetadataImage, servers: str) -> tuple[set[str], set[str]]:
+    """Return the ids of the sources that had one of these addresses, and the names of their mirrored topics."""
+    origins, addresses = _origins(image), set(servers.split(","))
+    clusters = {origin.cluster_id for origin in origins.values() if addresses & set(origin.servers.split(","))}
+    return clusters, {name for name, origin in origins.items() if origin.cluster_id in clusters}
+
+
 async def _copies_of(destination: BackupAdmin, options: MirrorOptions) -> tuple[list[TopicImage], bool]:
     """Return the selected read-only mirrored topics, and whether other topics of their source were switched before."""
     _, image = await destination.export_metadata()
-    origins = {each.name: origin for each in user_topics(image) if (origin := source_of(image.mirror_state(each.name)))}
-    servers = set(options.servers.split(","))
-    clusters = {origin.cluster_id for origin in origins.values() if servers & set(origin.servers.split(","))}
-    names = {name for name, origin in origins.items() if origin.cluster_id in clusters and options.topics.matches(name)}
+    _, mirrored = _mirrored_from(image, options.servers)
+    names = set(filter(options.topics.matches, mirrored))
     if not names:
-        known = some_of({origin.servers for origin in origins.values()}) or "none"
+        known = some_of({origin.servers for origin in _origins(image).values()}) or "none"
         raise MirrorError(
             f"no selected topic is mirrored from {options.servers}; the sources of mirrored topics are: {known}"
         )
-    switched = {
-        name for name in origins if origins[name].cluster_id in clusters and not is_read_only(image.mirror_state(name))
-    }
+    switched = {name for name in mirrored if not is_read_only(image.mirror_state(name))}
     return [each for each in user_topics(image) if each.name in names and each.name not in switched], bool(switched)
 
 
@@ -174,6 +205,8 @@ async def _check_not_copied(destination: BackupAdmin, ends: _Offsets) -> None:
 
 async def _complete_copy(mirror: Mirror) -> tuple[_Offsets, _Producers, int]:
     """Copy the rest of a source that has stopped. Return the end offsets, the producers and the number of groups."""
+    if mirror.hidden:
+        raise MirrorError("\n".join(mirror.hidden))
     await mirror.refresh()
     await _refuse_problems(mirror)
     ends = await _source_end_offsets(mirror, mirror.partitions)
@@ -190,16 +223,24 @@ async def _complete_copy(mirror: Mirror) -> tuple[_Offsets, _Producers, int]:
             f"{unreadable} are corrupt or missing at the destination -> unless another replica repairs them, delete "
             "those topics at the destination, so that the mirror copies them again"
         )
+    if given_up := await _given_up(mirror.destination, {key.topic for key in ends}):
+        raise MirrorError(
+            f"{given_up} were given up at the destination -> delete those topics at the destination, so that the "
+            "mirror copies them again"
+        )
     producers = await _producers(mirror.destination, ends)
     if unended := {key for key, each in producers.items() if _open_transactions(each)}:
         raise MirrorError(
             f"the mirrored topics {_names(unended)} have open transactions that the source has ended -> delete "
-            "those topics at the destination, so that the mirror copies them again"
+            "those topics at the destination, so that the mirror copies them again. A source that was restored from "
+            "an object store may lack the markers: move that with `blumfeld backup`"
         )
     if uncompared:
         raise MirrorError(
             f"the keys of {_names({each.key for each in uncompared})} were not compared -> run the switch again"
         )
+    await mirror.copy_replays()
+    await mirror.copy_group_configs()
     await mirror.groups.write(groups, mirror.partitions, groups)
     if mirror.groups.refusals:
         raise MirrorError("\n".join(mirror.groups.refusals))
@@ -243,6 +284,9 @@ async def _catch_up(mirror: Mirror) -> None:
 async def _final_groups(mirror: Mirror) -> dict[str, GroupOffsets]:
     """Return the offsets of the source's groups, once they no longer change."""
     _check_coordinators(mirror)
+    with at_source():
+        # Unlike the list of groups, this fails for a group that is denied or has no coordinator.
+        await mirror.source.offsets_of_groups(mirror.options.groups.names or ())
     groups = await mirror.groups.read(mirror.partitions)
     await sleep(_QUIET_S if groups else 0)
     if moved := {

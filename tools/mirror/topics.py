@@ -21,6 +21,7 @@ from cluster.metadata.mirroring import (
     source_of,
     switch_of,
 )
+from cluster.metadata.topic_names import REPLAY_LEDGER
 from tools.backup.calls import BackupAdmin
 from tools.backup.manifest import user_topics
 from tools.backup.progress import work_through
@@ -83,7 +84,7 @@ class TopicPlan:
 
 
 def is_selected(options: MirrorOptions, topic: str) -> bool:
-    return topic != LEDGER_TOPIC and options.topics.matches(topic)
+    return topic not in (LEDGER_TOPIC, REPLAY_LEDGER) and options.topics.matches(topic)
 
 
 def describe_renewal(name: str) -> str:
@@ -98,9 +99,10 @@ def plan_topics(source: MetadataImage, destination: MetadataImage, options: Mirr
     plan = TopicPlan()
     for topic in user_topics(source):
         name = topic.name
-        if not is_selected(options, name):
-            continue
         copy, state = destination.topic(name), destination.mirror_state(name)
+        # Releases before 0.10.0 have mirrored the replay ledger. It is switched with the first topics.
+        if not is_selected(options, name) and not (name == REPLAY_LEDGER and is_read_only(state)):
+            continue
         origin = source_of(state)
         if copy is None:
             plan.missing.append(topic)
@@ -185,6 +187,7 @@ class TopicCopies:
         while True:
             (_, destination), written = await self._ledger.around(self._destination.export_metadata)
             plan = plan_topics(source, destination, self._options)
+            await self._record_uncopied(source.cluster_id, plan, written)
             await self._limit_partitions(plan, destination)
             missing = [topic for topic in plan.missing if topic.name not in refused]
             grown = [topic for topic, copy in plan.mirrored if len(copy.partitions) < len(topic.partitions)]
@@ -201,6 +204,14 @@ class TopicCopies:
         plan.problems |= refused | await self._copy_configs(source, destination, plan, written)
         await self._ledger.forget_deleted_copies(destination.topics, written)
         return plan, destination
+
+    async def _record_uncopied(self, cluster_id: str, plan: TopicPlan, written: Written) -> None:
+        """A forced switch cannot ask the source for its topics."""
+        known = (item for item in written if item[:2] == (Kind.UNCOPIED, cluster_id))
+        values: dict[Item, str | None] = {it: None for it in known if is_selected(self._options, str(it.name[0]))}
+        for name in sorted(plan.taken.union(topic.name for topic in plan.missing)):
+            values[Item(Kind.UNCOPIED, cluster_id, (name,))] = ""
+        await self._ledger.adopt(values, written)
 
     def _config(self, source: MetadataImage, name: str) -> SourceConfig:
         return SourceConfig(without_local_keys(source.topic_config(name)), self._inherited(name), self._defaults)

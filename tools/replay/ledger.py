@@ -1,40 +1,39 @@
 """Remembers which records were sent where, in a compacted topic that is written in the same transactions.
 
 A group's offset cannot do that: after a filtered run it would either hide the other records or repeat the sent ones,
-and it expires. An entry of the ledger has one bit for each offset of a block:
-
-    key    SOURCE/SOURCE ID/DESTINATION ID/PARTITION/BLOCK/LEADER EPOCH    no destination for a dead letter's origin
-    value  the bits, little-endian
-
-With `reported` in place of a destination, `group redrive` has said that these dead letters lack their originals.
-
-A log that lost its end gives the same offsets to new records, but never in the same leader epoch. Release 0.8.0 wrote
-keys without an epoch. Those entries still count, and are still written, so that 0.8.0 repeats nothing either.
+and it expires. `tools/backup/replay_entries.py` has the format, which restores and mirrors write too.
 """
 
-from collections.abc import AsyncIterator, Iterable
+from collections.abc import AsyncIterator, Iterable, Mapping
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
-from client.admin.admin import Admin, ConfigResource, NewTopic, ResourceType
-from client.admin.topic_defaults import with_safe_min_isr
+from client.admin.admin import Admin, ConfigResource, ResourceType
 from client.consumer.consumer import Consumer
 from client.consumer.record_reader import ConsumerRecord
 from client.network.metadata import TopicMetadata
 from client.offsets import LATEST
 from client.producer.producer import Producer
 from cluster.errors import ErrorCode, KafkaError
-from cluster.ids import TopicPartition, format_uuid
+from cluster.ids import format_uuid
+from cluster.metadata.topic_names import REPLAY_LEDGER
+from tools.backup.replay_copy import LEDGER_PARTITION
+from tools.backup.replay_entries import (
+    BLOCK_OFFSETS,
+    FORMER_IDS,
+    LOST_UNTIL,
+    NO_EPOCH,
+    UNTRANSLATED,
+    decode_number,
+    encode_number,
+    parse_block_key,
+    topic_prefix,
+)
 from tools.search.scan import Scan
 
-LEDGER_TOPIC: Final = "_blumfeld_replays"
+LEDGER_TOPIC: Final = REPLAY_LEDGER
 #: The consumer group with this prefix and a share group's name has the progress of `group redrive` without the ledger.
 REDRIVE_GROUP_PREFIX: Final = "blumfeld-redrive."
-
-_PARTITION: Final = TopicPartition(LEDGER_TOPIC, 0)
-_BLOCK_OFFSETS: Final = 4096
-_SEGMENT_BYTES: Final = 16 * 2**20
-_NO_EPOCH: Final = b""
 
 #: (the key up to its block, the leader epoch) -> the bits.
 Entries = dict[tuple[bytes, bytes], int]
@@ -55,26 +54,51 @@ class State(Enum):
     SENT = auto()
     #: Only the offset is noted, which may have been that of another record.
     OFFSET_NOTED = auto()
+    #: The record has no entry, but may have been sent.
+    IN_DOUBT = auto()
 
 
 class Ledger:
     """The sendings of the records of `source`. Methods raise KafkaError."""
 
     def __init__(self, source: TopicMetadata) -> None:
-        self._prefix = f"{source.name}/{format_uuid(source.topic_id)}/".encode()
+        self._name = f"{source.name}/".encode()
+        self._prefix = topic_prefix(source.name, source.topic_id)
         self._blocks: dict[bytes, dict[bytes, int]] = {}
-        self._labels: dict[str, bytes] = {}
+        self._labels: dict[str, list[bytes]] = {}
+        #: By the prefix of each topic that is a copy.
+        self._former_ids: dict[bytes, list[bytes]] = {}
+        #: The numeric facts about the source.
+        self._facts = {LOST_UNTIL: 0, UNTRANSLATED: 0}
+        #: For earlier topics with the source's name: (partition, block) -> the bits, and the time of the last entry.
+        self._namesakes: dict[tuple[int, int], tuple[int, int]] = {}
         #: None while the ledger's topic is missing.
         self._start_offset: int | None = None
 
     def state(self, sending: Sending, *, is_redriven: bool = False) -> State:
         """`is_redriven` says that the consumer group of `group redrive` has passed the offset."""
-        bit, epochs = sending.record.offset % _BLOCK_OFFSETS, set()
+        bit, epochs = sending.record.offset % BLOCK_OFFSETS, set()
         for key in self._keys(sending):
             epochs.update([epoch for epoch, bits in self._blocks.get(key, {}).items() if bits >> bit & 1])
         if b"%d" % sending.record.leader_epoch in epochs:
             return State.SENT
-        return State.OFFSET_NOTED if epochs == {_NO_EPOCH} or (is_redriven and not epochs) else State.WAITING
+        if epochs == {NO_EPOCH} or (is_redriven and not epochs):
+            return State.OFFSET_NOTED
+        return State.IN_DOUBT if self._may_lack_entry(sending.record) else State.WAITING
+
+    @property
+    def has_untranslated_namesake(self) -> bool:
+        """Whether the source was recreated, or copied by a tool that has not translated its entries."""
+        return bool(self._namesakes) and not self._blocks and self._prefix not in self._former_ids
+
+    def add_facts(self, facts: Mapping[bytes, int]) -> None:
+        self._facts = {name: max(value, facts.get(name, 0)) for name, value in self._facts.items()}
+
+    async def write_facts(self, producer: Producer) -> None:
+        async with producer.transaction():
+            for name, value in self._facts.items():
+                key = self._prefix + name
+                await producer.send(LEDGER_TOPIC, encode_number(value), key=key, partition=LEDGER_PARTITION.partition)
 
     async def load(self, admin: Admin, consumer: Consumer, timeout_ms: int, *, waits: bool) -> AsyncIterator[None]:
         """Read the ledger in steps, with a consumer of committed records.
@@ -86,18 +110,20 @@ class Ledger:
             if described.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION and not waits:
                 return
             raise described
-        starts, ends = await consumer.beginning_offsets([_PARTITION]), await consumer.end_offsets([_PARTITION])
-        self._start_offset = starts[_PARTITION]
+        starts, ends = (
+            await consumer.beginning_offsets([LEDGER_PARTITION]),
+            await consumer.end_offsets([LEDGER_PARTITION]),
+        )
+        self._start_offset = starts[LEDGER_PARTITION]
         if waits:
-            if isinstance(found := (await admin.list_offsets({_PARTITION: LATEST}))[_PARTITION], KafkaError):
+            if isinstance(
+                found := (await admin.list_offsets({LEDGER_PARTITION: LATEST}))[LEDGER_PARTITION], KafkaError
+            ):
                 raise found
-            ends = {_PARTITION: found.offset}
+            ends = {LEDGER_PARTITION: found.offset}
         async for records in Scan(consumer, starts, ends).batches(timeout_ms):
             for record in records:
-                if record.key is not None and record.key.startswith(self._prefix):
-                    parts = record.key.split(b"/")
-                    place = b"/".join(parts[:5]), b"".join(parts[5:])
-                    self.apply({place: int.from_bytes(record.value or b"", "little")})
+                self._replay(record.key or b"", record.value or b"", record.timestamp)
             yield
 
     async def notes(self, admin: Admin) -> list[str]:
@@ -122,17 +148,41 @@ class Ledger:
         added: Entries = {}
         for sending in sendings:
             key, record = self._keys(sending)[0], sending.record
-            for place in (key, _NO_EPOCH), (key, b"%d" % record.leader_epoch):
+            for place in (key, NO_EPOCH), (key, b"%d" % record.leader_epoch):
                 bits = added.get(place) or self._blocks.get(key, {}).get(place[1], 0)
-                added[place] = bits | 1 << record.offset % _BLOCK_OFFSETS
+                added[place] = bits | 1 << record.offset % BLOCK_OFFSETS
         for place, bits in added.items():
-            value = bits.to_bytes((bits.bit_length() + 7) // 8, "little")
-            await producer.send(LEDGER_TOPIC, value, key=b"/".join(filter(None, place)), partition=_PARTITION.partition)
+            value = encode_number(bits)
+            await producer.send(
+                LEDGER_TOPIC, value, key=b"/".join(filter(None, place)), partition=LEDGER_PARTITION.partition
+            )
         return added
 
     def apply(self, entries: Entries) -> None:
         for (key, epoch), bits in entries.items():
             self._blocks.setdefault(key, {})[epoch] = bits
+
+    def _replay(self, key: bytes, value: bytes, timestamp: int) -> None:
+        if key.endswith(b"/" + FORMER_IDS):
+            self._former_ids[key.removesuffix(FORMER_IDS)] = value.split()
+        elif not key.startswith(self._name):
+            return
+        elif (block := parse_block_key(key)) is None:
+            self.add_facts({key.removeprefix(self._prefix): decode_number(value)})
+        elif block.prefix == self._prefix:
+            self.apply({(block._replace(epoch=NO_EPOCH).encode(), block.epoch): decode_number(value)})
+        else:
+            bits, last_ms = self._namesakes.get((block.partition, block.block), (0, 0))
+            self._namesakes[block.partition, block.block] = bits | decode_number(value), max(last_ms, timestamp)
+
+    def _may_lack_entry(self, record: ConsumerRecord) -> bool:
+        """A record that is newer than a run was not sent by that run."""
+        until_ms = self._facts[LOST_UNTIL]
+        if self._facts[UNTRANSLATED]:
+            block, bit = divmod(record.offset, BLOCK_OFFSETS)
+            bits, last_ms = self._namesakes.get((record.partition, block), (0, 0))
+            until_ms = max(until_ms, last_ms if bits >> bit & 1 else 0)
+        return until_ms > 0 and record.timestamp <= until_ms
 
     def _keys(self, sending: Sending) -> list[bytes]:
         """The first key is written. For `--to ORIGIN`, 0.8.0 wrote the origin's id."""
@@ -140,27 +190,14 @@ class Ledger:
         labels = [b"reported"] if is_report else [b""] if is_return else []
         if destination is not None and not is_report:
             if destination.name not in self._labels:
-                self._labels[destination.name] = format_uuid(destination.topic_id).encode()
-            labels.append(self._labels[destination.name])
-        return [b"%s%s/%d/%d" % (self._prefix, it, record.partition, record.offset // _BLOCK_OFFSETS) for it in labels]
-
-
-async def create_ledger(admin: Admin) -> None:
-    """Create the topic unless it exists. Raises KafkaError."""
-    if isinstance((await admin.describe_topics([LEDGER_TOPIC]))[LEDGER_TOPIC], KafkaError):
-        replicas = min(3, len((await admin.describe_cluster()).brokers))
-        configs = {"cleanup.policy": "compact", "segment.bytes": str(_SEGMENT_BYTES)}
-        topic = NewTopic(name=LEDGER_TOPIC, partitions=1, replication_factor=replicas, configs=configs)
-        try:
-            await admin.create_topic(await with_safe_min_isr(admin, topic))
-        except KafkaError as error:
-            if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
-                raise
-        await admin.wait_for_topic(LEDGER_TOPIC)
+                former = self._former_ids.get(topic_prefix(destination.name, destination.topic_id), [])
+                self._labels[destination.name] = [format_uuid(destination.topic_id).encode(), *former]
+            labels += self._labels[destination.name]
+        return [b"%s%s/%d/%d" % (self._prefix, it, record.partition, record.offset // BLOCK_OFFSETS) for it in labels]
 
 
 async def end_other_runs(producer: Producer) -> None:
     """Also prove, before any record is sent, that this user may write entries. Raises KafkaError."""
     await producer.begin()
-    await producer.send_and_wait(LEDGER_TOPIC, None, key=b"trial", partition=_PARTITION.partition)
+    await producer.send_and_wait(LEDGER_TOPIC, None, key=b"trial", partition=LEDGER_PARTITION.partition)
     await producer.abort()

@@ -10,6 +10,10 @@ from tools.replay.ledger import LEDGER_TOPIC
 
 GROUPS_MAX = 500
 _OWN_TOPICS: Final = ("_schemas", LEDGER_TOPIC)
+_IN_DOUBT: Final = (
+    f"these records may have been sent before: {LEDGER_TOPIC} has lost entries, or has them for an earlier topic of "
+    "this name -> look at the destination, and run the command with --in-doubt send or --in-doubt skip"
+)
 
 
 class Kind(NamedTuple):
@@ -35,7 +39,8 @@ class Plan:
 
     def __init__(self, source: str, topics: Mapping[str, TopicMetadata]) -> None:
         self._source, self._topics = source, topics
-        self._groups: dict[Kind, Group] = {}
+        #: By their kind, and by whether their records are in doubt.
+        self._groups: dict[tuple[Kind, bool], Group] = {}
 
     @property
     def groups(self) -> list[Group]:
@@ -50,11 +55,12 @@ class Plan:
     def blocked(self) -> int:
         return sum(each.waiting for each in self._groups.values() if each.obstacle is not None)
 
-    def add(self, record: ConsumerRecord, kind: Kind, *, is_sent: bool) -> None:
-        if kind not in self._groups and len(self._groups) >= GROUPS_MAX:
+    def add(self, record: ConsumerRecord, kind: Kind, *, is_sent: bool, is_in_doubt: bool = False) -> None:
+        if (kind, is_in_doubt) not in self._groups and len(self._groups) >= GROUPS_MAX:
             kind = Kind(kind.destination if kind.destination in self._topics else "", None)
-        if (group := self._groups.get(kind)) is None:
-            group = self._groups[kind] = Group(kind=kind, obstacle=self.obstacle(kind.destination))
+        if (group := self._groups.get((kind, is_in_doubt))) is None:
+            obstacle = self.obstacle(kind.destination) or (_IN_DOUBT if is_in_doubt else None)
+            group = self._groups[kind, is_in_doubt] = Group(kind=kind, obstacle=obstacle)
         if is_sent:
             group.sent += 1
         else:

@@ -10,7 +10,7 @@ from contextlib import AsyncExitStack, aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
-from client.admin.admin import Admin, ConfigResource, ResourceType
+from client.admin.admin import ConfigResource, ResourceType
 from client.config import CONSUMER_KEYS, PRODUCER_KEYS, Setting, consumer_config
 from client.consumer.consumer import Consumer
 from client.consumer.record_reader import ConsumerRecord
@@ -24,15 +24,18 @@ from client.producer.producer import Producer
 from client.wording import count
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
+from tools.backup.calls import BackupAdmin
+from tools.backup.replay_copy import create_ledger
+from tools.backup.replay_entries import LOST_UNTIL, UNTRANSLATED
 from tools.positions import Beginning, Position
 from tools.replay.dead_letters import DeadLetter, dead_letter_of
+from tools.replay.last_run import is_first_run, lost_until_ms
 from tools.replay.ledger import (
     LEDGER_TOPIC,
     REDRIVE_GROUP_PREFIX,
     Ledger,
     Sending,
     State,
-    create_ledger,
     end_other_runs,
 )
 from tools.replay.originals import NoOriginal, with_original
@@ -54,6 +57,7 @@ _REDRIVES_MAX: Final = 1000
 _NAMED_MAX: Final = 20
 _ORIGINALS_PER_STEP: Final = 100
 _DENIALS: Final = (ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
+_DECIDED: Final = {None: State.IN_DOUBT, "send": State.WAITING, "skip": State.OFFSET_NOTED}
 _READING: Final[dict[str, Setting]] = {
     "allow.auto.create.topics": False,
     "auto.offset.reset": "earliest",
@@ -101,6 +105,8 @@ class Choice:
     uncommitted: bool = False
     #: Whether records that were sent before are sent too.
     repeats: bool = False
+    #: "send" or "skip", for the records whose entries may be lost. Without it, they are not sent, and keep waiting.
+    in_doubt: str | None = None
 
 
 class _Item(NamedTuple):
@@ -134,7 +140,7 @@ async def open_replay(
     async with AsyncExitStack() as stack:
         stack.push_async_callback(cluster.close)
         await cluster.open(cluster.deadline().remaining_ms())
-        admin = Admin(cluster=cluster)
+        admin = BackupAdmin(cluster=cluster)
         topics = {each.name: each for each in await admin.list_topics(internal=True)}
         for name in filter(None, (choice.topic, choice.to)):
             if isinstance(described := (await admin.describe_topics([name]))[name], KafkaError):
@@ -158,7 +164,7 @@ class Replay:
 
     def __init__(
         self,
-        admin: Admin,
+        admin: BackupAdmin,
         readers: _Readers,
         cluster_id: str | None,
         writing: Mapping[str, Setting],
@@ -174,6 +180,8 @@ class Replay:
         self.ends: Offsets = {}
         self._times: TimeRange | None = None
         self._surveyed = Ledger(self.source)
+        #: What the survey has found out about the ledger. The next transaction overwrites the evidence.
+        self._facts: dict[bytes, int] = {}
         #: Why this user cannot use the ledger.
         self._denial: KafkaError | None = None
         #: The present or the last scan of the source.
@@ -225,12 +233,14 @@ class Replay:
         try:
             async for _ in self._surveyed.load(self._admin, self._readers.ledger, _READ_TIMEOUT_MS, waits=False):
                 yield
+            await self._check_last_run()
         except KafkaError as error:
             self._do_without_ledger(error)
         needed = dict(self._times.first_later) if self._times else {}
         async for items in self._read(self._surveyed):
             for item in items:
-                self.plan.add(record := item.sending.record, item.kind, is_sent=item.state is not State.WAITING)
+                record, is_sent = item.sending.record, item.state in (State.SENT, State.OFFSET_NOTED)
+                self.plan.add(record, item.kind, is_sent=is_sent, is_in_doubt=item.state is State.IN_DOUBT)
                 self._offsets_noted += item.state is State.OFFSET_NOTED
                 if (key := TopicPartition(record.topic, record.partition)) in needed:
                     needed[key] = max(needed[key], record.offset + 1)
@@ -294,6 +304,8 @@ class Replay:
             yield
 
     async def _send_with_entries(self, producer: Producer, edit: Edit | None) -> AsyncGenerator[None, None]:
+        if self._facts:
+            await self._surveyed.write_facts(producer)
         # Only now, after the end of any other run and its transaction, is the ledger final.
         ledger = Ledger(self.source)
         async for _ in ledger.load(self._admin, self._readers.ledger, _LEDGER_TIMEOUT_MS, waits=True):
@@ -343,6 +355,19 @@ class Replay:
                 raise error
         return True
 
+    async def _check_last_run(self) -> None:
+        transactional_id = TRANSACTIONAL_ID_PREFIX + self._choice.topic
+        try:
+            if await is_first_run(self._admin, transactional_id):
+                # No copy has the transactional ids, whereas they outlast a topic that is created again.
+                self._facts = {UNTRANSLATED: 1} if self._surveyed.has_untranslated_namesake else {}
+            elif until_ms := await lost_until_ms(self._admin, transactional_id):
+                self._facts = {LOST_UNTIL: until_ms}
+        except KafkaError as error:
+            if error.code not in (ErrorCode.UNSUPPORTED_VERSION, ErrorCode.TRANSACTIONAL_ID_NOT_FOUND):
+                self.notes.append(f"whether {LEDGER_TOPIC} has lost entries is unknown: {error}")
+        self._surveyed.add_facts(self._facts)
+
     async def _confirm_leaders(self, cluster: Cluster, topics: Collection[str]) -> None:
         """A leader that is cut off lacks the newest records."""
         if unconfirmed := await confirm_leaders(cluster, topics):
@@ -380,6 +405,8 @@ class Replay:
                         is_return = letter is not None and kind.destination == origin
                         sending = Sending(record, self._topics.get(kind.destination), is_return)
                         state = ledger.state(sending, is_redriven=is_return and await self._is_redriven(record, letter))
+                        if state is State.IN_DOUBT:
+                            state = _DECIDED[choice.in_doubt]
                         items.append(_Item(sending, letter, kind, State.WAITING if choice.repeats else state))
                 yield items
 
@@ -483,7 +510,7 @@ class Replay:
         if self._unfiltered:
             letters = count(self._unfiltered, "dead letter")
             notes.append(f"the filters saw no key and value of {letters} without a copy, for lack of the original")
-        if self._offsets_noted:
+        if self._offsets_noted and choice.in_doubt != "skip":
             notes.append(
                 f"for {count(self._offsets_noted, 'sent record')}, a release before 0.9.0 or a redrive without "
                 f"{LEDGER_TOPIC} has noted only the offset -> if the topic has lost records since, or that run lacked "

@@ -19,6 +19,7 @@ from typing import Protocol
 
 from broker.maintenance.notices import Notice
 from broker.maintenance.repair.loop import LogRepair
+from broker.maintenance.repair.sources import given_up_in
 from broker.replication.leaderless import LeaderlessLogs
 from broker.replication.lookup import ReplicaLookup
 from broker.replication.partition import Partition
@@ -156,12 +157,14 @@ class LogDirsApi:
                 (yield from collect((each.topic, number) for each in request.topics for number in each.partitions))
             )
         by_topic: dict[str, list[DescribeLogDirsPartition]] = {}
-        tiered, budget = [], Budget()
+        tiered, given_up, budget = [], [], Budget()
         for partition in self._replicas.partitions():
             if requested is None or (partition.topic, partition.partition) in requested:
                 by_topic.setdefault(partition.topic, []).append(_describe_partition(partition, request))
                 if request.include_strays and (status := tier_status(partition, self._tiering)) is not None:
                     tiered.append(_describe_tiered(partition, status))
+                if request.include_strays and partition.log.given_up:
+                    given_up += _describe_given_up(partition)
             if budget.spend():
                 yield
         topics = (DescribeLogDirsTopic(name=name, partitions=by_topic[name]) for name in sorted(by_topic))
@@ -190,7 +193,7 @@ class LogDirsApi:
                 )
                 for each in (self._repair.damaged_ranges() if self._repair is not None else ())
             ]
-            result.leaderless, result.tiered = self._leaderless(), tiered
+            result.leaderless, result.tiered, result.given_up = self._leaderless(), tiered, given_up
             if self._tiering is not None:
                 result.store_url, result.store_problem = self._tiering.bucket.url, self._tiering.problem
                 result.export_problem = self._tiering.export_problem
@@ -220,6 +223,21 @@ class LogDirsApi:
             )
             for key, end in self._replicas.leaderless.ends().items()
         ]
+
+
+def _describe_given_up(partition: Partition) -> list[DescribeLogDirsDamage]:
+    start_offset = partition.tiers.start_offset
+    return [
+        DescribeLogDirsDamage(
+            topic=partition.topic,
+            partition_index=partition.partition,
+            first_offset=max(span.first_offset, start_offset),
+            last_offset=span.next_offset - 1,
+            is_lost=True,
+        )
+        for span in given_up_in(partition.log, partition.log.given_up)
+        if span.next_offset > start_offset
+    ]
 
 
 def _remote_end_offset(state: PartitionImage | None) -> int:

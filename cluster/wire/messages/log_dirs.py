@@ -96,6 +96,8 @@ class DescribeLogDirsResult(Struct):
     notices: Array[DescribeLogDirsNotice] = field("2+", tag=PRIVATE_TAG + 13)
     #: Sent to the same clients, from 0.10.0 on: the size of the segments that are set aside.
     set_aside_bytes: int64 = field("2+", tag=PRIVATE_TAG + 14, default=-1)
+    #: Sent to the same clients: the offsets of the requested partitions that an operator has given up.
+    given_up: Array[DescribeLogDirsDamage] = field("2+", tag=PRIVATE_TAG + 15)
 
 
 class DescribeLogDirsNotice(Struct):

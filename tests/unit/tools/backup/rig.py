@@ -52,7 +52,7 @@ class Rig(BackupAdmin):
         self.topic_id, self.cluster_id = Uuid(b"1" * 16), "first"
         self.config = {"cleanup.policy": "delete", "delete.retention.ms": "86400000"}
         self.before_fetch = lambda: None
-        self.other_topics = {}
+        self.other_topics, self.given_up = {}, []
         self.set_log(*batches, start=start)
 
     def set_log(self, *batches, start=0):
@@ -92,6 +92,9 @@ class Rig(BackupAdmin):
 
     async def _call(self, node_id, request, deadline):
         return await self.call(request)
+
+    async def given_up_offsets(self):
+        return self.given_up
 
     async def list_groups(self):
         return []

@@ -165,9 +165,12 @@ def test_the_records_that_a_truncated_log_has_lost_are_kept(tmp_path, end, full)
 
 
 @pytest.mark.parametrize(("end", "full"), [(13, False), (6, True)])
-def test_copied_records_that_the_cluster_has_given_up_are_kept_once(tmp_path, end, full):
+@pytest.mark.parametrize("policy", ["delete", "compact"])
+def test_copied_records_that_the_cluster_has_given_up_are_kept_once(tmp_path, end, full, policy):
     source = Rig(tmp_path, *numbered(0, 10))
+    source.config["cleanup.policy"] = policy
     source.back_up()
+    source.given_up = [DamagedOffsets(partition=KEY, first_offset=3, last_offset=end - 1, is_lost=True)]
     before = source.visible()
     source.set_log(*numbered(0, 3), *numbered(end, 20))
     deleted = source.back_up(full=full).deleted

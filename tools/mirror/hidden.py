@@ -1,0 +1,47 @@
+"""Finds what a switch cannot check because the source hides it from this user. Lists omit it without an error."""
+
+from collections.abc import Callable
+from typing import Final
+
+from cluster.errors import ErrorCode, KafkaError
+from cluster.metadata.topic_names import CONSUMER_OFFSETS, SCHEMAS
+from tools.backup.calls import BackupAdmin
+from tools.mirror.options import MirrorOptions
+
+_GROUPS_CURE: Final = "grant that right, name each group with --group, or accept the risk: --skip-hidden-groups"
+
+
+async def find_hidden(
+    source: BackupAdmin,
+    options: MirrorOptions,
+    note: Callable[[str], None],
+    *,
+    may_describe_cluster: bool,
+    has_registry: bool,
+) -> list[str]:
+    """Return sentences with their cures. `has_registry` is about the destination. Raises KafkaError."""
+
+    async def is_denied(topic: str) -> bool:
+        found = (await source.describe_topics([topic]))[topic]
+        return isinstance(found, KafkaError) and found.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED
+
+    hidden = []
+    if not options.skip_schemas and await is_denied(SCHEMAS):
+        sentence = (
+            f"schemas are neither copied nor compared, because this user may not describe {SCHEMAS} at the source; the "
+            "destination's registry may misread copied records -> grant Read and DescribeConfigs on that topic, or "
+            "add --skip-schemas if the source has no registry"
+        )
+        if has_registry or options.topics.matches(SCHEMAS):
+            hidden.append(sentence)
+        else:
+            note(sentence)
+    if not options.skip_hidden_groups and options.groups.names is None:
+        if not may_describe_cluster:
+            hidden.append(f"groups may be missing, as this user may not describe the source cluster -> {_GROUPS_CURE}")
+        if await is_denied(CONSUMER_OFFSETS):
+            hidden.append(
+                "the groups of an offline coordinator would be missing, as this user may not describe "
+                f"{CONSUMER_OFFSETS} at the source -> {_GROUPS_CURE}"
+            )
+    return hidden
