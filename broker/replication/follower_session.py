@@ -36,6 +36,8 @@ from cluster.seams import Buffer, Job, Unreadable, WouldBlock
 
 #: The delay before a rejected subscription is retried, while either side waits for newer metadata.
 RETRY_MS = 50
+#: How long the sync of missed records may keep a replica out of the ISR, unless a move awaits the replica.
+SYNC_WAIT_MS = 3000
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,6 +47,13 @@ class _Subscription:
     handle: int
     partition: Partition
     leader_epoch: int
+
+
+@dataclass(frozen=True, slots=True)
+class _SyncWait:
+    """One wait of a replica for the sync of its missed records."""
+
+    partition: Partition
 
 
 class FollowerSession:
@@ -71,7 +80,9 @@ class FollowerSession:
         on_damage: Callable[[OSError], None],
         hold: Callable[[int, int, int], bool] = lambda _handle, _size, _end_offset: False,
         is_disk_full: bool = False,
+        call_later_ms: Callable[[int, Callable[[], None]], object] = lambda _delay_ms, _callback: None,
     ) -> None:
+        self._call_later_ms = call_later_ms
         self._hold = hold
         self._on_damage = on_damage
         self._is_disk_full = is_disk_full
@@ -98,7 +109,7 @@ class FollowerSession:
         #: Partitions with group commit that have appended records and wait for a sync.
         self._unsynced: dict[int, _Subscription] = {}
         #: The replicas that have caught up, and subscribe again after a sync.
-        self._unsynced_copies: dict[TopicIdPartition, Partition] = {}
+        self._sync_waits: dict[TopicIdPartition, _SyncWait] = {}
 
     def follow(self, partition: Partition) -> None:
         """Subscribe, or subscribe again after the role changed."""
@@ -110,7 +121,8 @@ class FollowerSession:
             return
         self.unfollow(partition.key)
         if partition.has_unsynced_missed_records and not self._is_disk_full:
-            self._unsynced_copies[partition.key] = partition
+            wait = self._sync_waits[partition.key] = _SyncWait(partition)
+            self._call_later_ms(SYNC_WAIT_MS, lambda: self._on_slow_sync(wait))
             self._wake()
         else:
             self._request(partition, role.leader_epoch)
@@ -144,7 +156,7 @@ class FollowerSession:
         return request
 
     def unfollow(self, key: TopicIdPartition) -> None:
-        self._unsynced_copies.pop(key, None)
+        self._sync_waits.pop(key, None)
         subscription = self._by_key.pop(key, None)
         if subscription is None:
             return
@@ -155,7 +167,7 @@ class FollowerSession:
 
     @property
     def has_unsynced(self) -> bool:
-        return bool(self._unsynced or self._unsynced_copies)
+        return bool(self._unsynced or self._sync_waits)
 
     def on_frame(self, frame: Buffer) -> None:
         """Handle a frame from the leader, keeping no reference to it. Raises FrameError and OSError."""
@@ -230,19 +242,26 @@ class FollowerSession:
     def take_unsynced(self) -> list[Partition]:
         """Return the partitions that must be synced before they are acknowledged. Call `on_synced` afterwards."""
         unsynced, self._unsynced = self._unsynced, {}
-        return [*(subscription.partition for subscription in unsynced.values()), *self._unsynced_copies.values()]
+        return [each.partition for each in unsynced.values()] + [each.partition for each in self._sync_waits.values()]
 
     def on_synced(self, partitions: list[Partition]) -> None:
         for partition in partitions:
             subscription = self._by_key.get(partition.key)
             if subscription is not None and self._is_current(subscription):
                 self._acknowledge[subscription.handle] = partition.acknowledgeable_end_offset
-            elif self._unsynced_copies.get(partition.key) is partition:
-                del self._unsynced_copies[partition.key]
-                if isinstance(role := partition.role, FollowerRole) and role.leader == self.leader_id:
-                    self._request(partition, role.leader_epoch)
-        if self._acknowledge:
+            elif partition.key in self._sync_waits and not partition.has_unsynced_missed_records:
+                self._end_sync_wait(partition)
+        if self._acknowledge or self._sync_waits:
             self._wake()
+
+    def _on_slow_sync(self, wait: _SyncWait) -> None:
+        if self._sync_waits.get(wait.partition.key) is wait and not wait.partition.is_awaited_by_move:
+            self._end_sync_wait(wait.partition)
+
+    def _end_sync_wait(self, partition: Partition) -> None:
+        partition.missed_end_offset = 0
+        self.unfollow(partition.key)
+        self.follow(partition)
 
     def acknowledge(self, handle: int, end_offset: int) -> None:
         """Acknowledge an append that was held."""

@@ -134,7 +134,8 @@ class Stream:
 
     def to_leader(self) -> bool:
         """Deliver one frame from the follower. Return whether there was a frame."""
-        if not self.follower.config.group_commit:
+        if self.follower.has_unsynced_missed_records:
+            self.follower.log.mark_flushed(self.follower.log.flush_plan())
             self.follower_session.on_synced(self.follower_session.take_unsynced())
         frame = self.follower_session.next_frame()
         if frame is None:
