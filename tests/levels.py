@@ -59,6 +59,17 @@ _UNTIMED_UNITS = _in(
     """broker/coordinator broker/log broker/maintenance cluster/metadata cluster/wire
     controller/raft/test_damaged_files.py controller/raft/test_storm.py controller/raft/test_voter_changes.py""",
 )
+#: Large tables of cases. In the gate, the seeds that kill the mutants have lasting faults and nodes that differ.
+_LONG_STORIES = _in(
+    "sim",
+    """test_lasting.py::test_the_cluster_goes_on_beside_each_kind_of_lasting_fault
+    test_differing_nodes.py::test_one_wrong_value_does_no_harm test_setting_ranges.py
+    test_quorum_storms.py::test_storms_make_voters_of_the_unmodified_library_apply_different_commands""",
+)
+_OLDER_UPGRADES = tuple(
+    f"tests/e2e/test_upgrade.py::test_old_and_new_nodes_replicate_and_nothing_is_lost[{case}]"
+    for case in ("certificates", "static-voters")
+)
 #: The rows of the guarantees, every stored format, and the code that no simulation runs: sockets, TLS, threads, HTTP.
 _MAIN_E2E = _in(
     "e2e",
@@ -103,16 +114,18 @@ PIECES = (
     Piece("lint", GATE, "make lint"),
     Piece("proto", GATE, "make proto && git diff --exit-code -- cluster/rpc"),
     Piece("site", GATE, "make site"),
-    Piece("chart", GATE, "make chart", ("tests/helm/test_chart.py",)),
+    Piece("chart", ALL, "make chart", ("tests/helm/test_chart.py",)),
+    Piece("long-stories", ALL, f"PYTHONHASHSEED=0 {_ON_ALL_CORES}", _LONG_STORIES),
     Piece("stories", GATE, f"PYTHONHASHSEED=0 {_ON_ALL_CORES}", ("tests/sim",), lane=BACKGROUND),
     Piece("untimed-units", GATE, _ON_ALL_CORES, _UNTIMED_UNITS, lane=BACKGROUND),
     # These mix many workloads, and seed 23 also checks that a run is deterministic.
     Piece("mixed-seeds", GATE, "make sim SEED=14 COUNT=10 DURATION=15 JOBS=2", lane=BACKGROUND),
     Piece("long-units", GATE, _ON_ALL_CORES, ("tests/unit",), packages=("prometheus",)),
+    Piece("older-upgrades", ALL, tests=_OLDER_UPGRADES),
     Piece("main-e2e", GATE, _BY_FILE, _MAIN_E2E),
     Piece("tools-e2e", ALL, _BY_FILE, _TOOLS_E2E, packages=("postgresql",)),
     Piece("other-e2e", ALL, _BY_FILE, ("tests/e2e",), packages=("iptables", "prometheus")),
-    Piece("console", GATE, "make console", ("tests/console",), packages=("chromium",)),
+    Piece("console", ALL, "make console", ("tests/console",), packages=("chromium",)),
     Piece("chaos-smoke", GATE, tests=("tests/chaos",), mark="smoke", **_CHAOS),
     Piece("chaos", ALL, tests=("tests/chaos",), **_CHAOS),
     Piece("each-client", GATE, _WITH_CLIENTS, _EACH_CLIENT, **_CLIENTS),

@@ -109,7 +109,6 @@ def test_a_disk_that_hangs_for_seconds_loses_nothing(tmp_path: Path) -> None:
         trial.load.wait_for_progress()
 
 
-@pytest.mark.smoke
 def test_disks_that_take_seconds_for_every_sync_unlink_and_rename_cost_no_lease(tmp_path: Path) -> None:
     settings = {"log.retention.check.interval.ms": "500", "log.flush.offset.checkpoint.interval.ms": "1000"}
     with (

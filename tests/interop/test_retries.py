@@ -38,7 +38,18 @@ def test_unmarked():
 
 def test_a_failure_with_another_text_gets_no_retry(tmp_path):
     (tmp_path / "test_sample.py").write_text(TESTS)
-    command = [sys.executable, "-m", "pytest", "-p", "tests.interop.conftest", "-n", "1", str(tmp_path)]
+    command = [
+        sys.executable,
+        "-m",
+        "pytest",
+        "-p",
+        "tests.interop.conftest",
+        "-n",
+        "1",
+        f"--rootdir={tmp_path}",
+        f"--confcutdir={tmp_path}",
+        tmp_path,
+    ]
     output = subprocess.run(command, cwd=Path(__file__).parents[2], capture_output=True, text=True, check=False).stdout
     known = set(re.findall(r"::(\w+)\n.*retried after a known failure", output))
     assert ("3 failed, 1 passed" in output, known) == (True, {"test_known_error", "test_known_output"}), output
