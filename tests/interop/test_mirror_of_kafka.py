@@ -126,7 +126,7 @@ def test_offsets_batches_and_groups_survive_kills_and_the_switch(tmp_path):
 
 @pytest.mark.skipif(VERSION.startswith("3."), reason="share groups need Kafka 4")
 @pytest.mark.long
-def test_a_share_group_gets_no_jobs_from_before_it_existed_and_inherited_configs_stay(tmp_path):
+def test_a_share_group_gets_no_jobs_from_before_it_existed_and_configs_and_replays_stay(tmp_path):
     with (
         running_kafka(tmp_path, {"log.cleaner.min.compaction.lag.ms": "86400000"}) as places,
         running_cluster(tmp_path / "new", nodes=1) as mirrored,
@@ -142,6 +142,11 @@ def test_a_share_group_gets_no_jobs_from_before_it_existed_and_inherited_configs
         with following("consume", "jobs", "--share", "workers", "-n", "1", "-b", kafka) as worker:
             wait_for(lambda: producer.produce("jobs", b"new", partition=0) or worker.poll(), "an accepted job", 120)
         assert producer.flush(30) == 0
+        admin.create_topic(NewTopic(name="again"))
+        replay = ("replay", "jobs", "-p", "1", "--to", "again", "--send")
+        for until in "12":
+            assert "sent 1 record" in blumfeld(*replay, "--until", until, "-b", kafka).stdout
+        blumfeld("group", "config", "workers", "--set", "share.isolation.level=read_committed", "-b", kafka)
         said = blumfeld("mirror", "--from", kafka, "-b", mirrored.bootstrap, "--switch").stderr
         said += blumfeld("backup", str(tmp_path / "backup"), "-b", kafka).stdout
         assert said.count("workers has no start offset in jobs/1") == 2, said
@@ -152,6 +157,8 @@ def test_a_share_group_gets_no_jobs_from_before_it_existed_and_inherited_configs
             assert starts[TopicPartition("jobs", 1)] == 3
             described = blumfeld("topic", "describe", "jobs", "-b", cluster.bootstrap).stdout
             assert "min.compaction.lag.ms=86400000" in described
+            assert "sent 1 record" in blumfeld(*replay, "-b", cluster.bootstrap).stdout
+        assert "read_committed" in blumfeld("group", "config", "workers", "-b", mirrored.bootstrap).stdout
 
 
 def login(cluster, user, mechanism):
@@ -194,7 +201,8 @@ def test_each_side_has_its_own_authority_and_login_and_the_source_needs_only_the
         for setting in ("sasl.password=wrong", f"ssl.ca.location={destination['ssl.ca.location']}"):
             refused = blumfeld(*mirror, "--from-setting", setting, check=False)
             assert (refused.returncode, refused.stderr[:11]) == (4, "the source:"), refused.stderr
-        assert "payroll" in blumfeld(*mirror, check=False).stderr
+        assert "--skip-hidden-groups" in blumfeld(*mirror, check=False).stderr
+        assert "payroll" in blumfeld(*mirror, "--skip-hidden-groups", check=False).stderr
         assert "switched 1 topic" in blumfeld(*mirror, "--group", "audit").stdout
 
         assert batches(destination, {"orders": 1}) == batches(source, {"orders": 1})
