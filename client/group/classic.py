@@ -15,17 +15,16 @@ from typing import Final
 from client.errors import ClientError, failure
 from client.group.assignors import ASSIGNORS
 from client.group.membership import (
+    COORDINATOR_BUSY,
     COORDINATOR_LOST,
     Assigned,
-    Callback,
     GroupRequest,
     Identity,
     LeaderTask,
+    Membership,
     MembershipSettings,
-    OwnedPartitions,
     Revoked,
 )
-from client.group.poll_timer import PollTimer
 from client.group.protocol import (
     NO_GENERATION,
     PROTOCOL_TYPE,
@@ -55,7 +54,6 @@ from cluster.wire.schema import Response
 
 #: Errors that mean the coordinator has removed this member or moved to a newer generation.
 _MEMBERSHIP_LOST: Final = frozenset({ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.ILLEGAL_GENERATION})
-_RETRIABLE: Final = frozenset({ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.THROTTLING_QUOTA_EXCEEDED})
 
 
 class _Phase(Enum):
@@ -66,21 +64,19 @@ class _Phase(Enum):
     STABLE = auto()
 
 
-class ClassicMembership:
+class ClassicMembership(Membership):
     """Implements `Membership` for the classic protocol."""
 
     def __init__(self, settings: MembershipSettings) -> None:
-        self._settings = settings
+        super().__init__(settings)
         self._assignors = [ASSIGNORS[name] for name in settings.assignors]
         #: The member keeps its partitions during a rebalance only if all its assignors are cooperative.
         self._is_cooperative = all(assignor.is_cooperative for assignor in self._assignors)
-        self._topics: frozenset[str] | None = None
         self._joined_topics: frozenset[str] = frozenset()
         self._phase = _Phase.UNJOINED
         self._member_id = ""
         self._generation = NO_GENERATION
         self._protocol = ""
-        self._partitions = OwnedPartitions()
         #: The last assignment and its generation, kept after revocation for the sticky assignor.
         self._last_assignment: tuple[frozenset[TopicPartition], int] = (frozenset(), NO_GENERATION)
         #: The reason for a pending rejoin, or None if none is pending.
@@ -88,9 +84,6 @@ class ClassicMembership:
         self._in_flight: GroupRequest | None = None
         #: The generation in which the in-flight request was sent.
         self._request_generation = NO_GENERATION
-        self._not_before_ms = 0
-        self._next_heartbeat_ms = 0
-        self._poll_timer = PollTimer(settings.max_poll_interval_ms)
         self._leader_task: LeaderTask | None = None
         #: The assignments to send in SyncGroup: empty for a follower, None until the leader has computed them.
         self._assignments: Mapping[str, Sequence[TopicPartition]] | None = None
@@ -98,11 +91,6 @@ class ClassicMembership:
         self._assigned_counts: dict[str, int] | None = None
         self._group_topics: frozenset[str] = frozenset()
         self._partition_counts: Mapping[str, int] = {}
-        self.error: KafkaError | None = None
-
-    @property
-    def owned(self) -> frozenset[TopicPartition]:
-        return self._partitions.owned
 
     @property
     def identity(self) -> Identity:
@@ -135,18 +123,6 @@ class ClassicMembership:
             self._rejoin_reason = self._rejoin_reason or "the subscription changed"
         self._topics = subscribed
         self.error = None
-
-    def on_poll_begin(self, now_ms: int) -> None:
-        self._poll_timer.on_poll_begin(now_ms)
-
-    def on_poll_end(self, now_ms: int) -> None:
-        self._poll_timer.on_poll_end(now_ms)
-
-    def next_callback(self) -> Callback | None:
-        return self._partitions.next_callback
-
-    def on_callback_done(self, callback: Callback) -> None:
-        self._partitions.on_callback_done(callback)
 
     # Requests.
 
@@ -392,7 +368,7 @@ class ClassicMembership:
 
     def _on_error(self, request: GroupRequest, response: Response | KafkaError, code: ErrorCode, now_ms: int) -> bool:
         is_heartbeat = isinstance(request, HeartbeatRequest)
-        if code in COORDINATOR_LOST or code in _RETRIABLE:
+        if code in COORDINATOR_LOST or code in COORDINATOR_BUSY:
             self._not_before_ms = now_ms + self._settings.retry_backoff_ms
             if is_heartbeat:
                 self._next_heartbeat_ms = self._not_before_ms

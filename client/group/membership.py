@@ -1,15 +1,17 @@
-"""The interface and types shared by the member state machines of both group protocols.
+"""The base class and types shared by the member state machines of both group protocols.
 
 `next_request` returns the next request for the coordinator, and `on_response` handles its response. `next_callback`
 returns the next rebalance callback, and `on_callback_done` reports that it has run. At most one request is in flight.
 No I/O: the caller passes in the time.
 """
 
+from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final, Protocol, assert_never
+from typing import Final, assert_never
 
+from client.group.poll_timer import PollTimer
 from client.group.protocol import MemberSubscription
 from cluster.errors import ErrorCode, KafkaError
 from cluster.former_names import add_former_names
@@ -31,6 +33,8 @@ COORDINATOR_LOST: Final = frozenset(
         ErrorCode.REQUEST_TIMED_OUT,
     }
 )
+#: Errors after which the same coordinator is asked again.
+COORDINATOR_BUSY: Final = frozenset({ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.THROTTLING_QUOTA_EXCEEDED})
 
 
 @dataclass(frozen=True, slots=True)
@@ -140,89 +144,97 @@ class MembershipSettings:
     retry_backoff_ms: int
 
 
-class Membership(Protocol):
+class Membership(ABC):
     """One member's view of its group."""
 
-    #: A fatal error, which ends the membership until the application subscribes again.
-    error: KafkaError | None
+    def __init__(self, settings: MembershipSettings) -> None:
+        self._settings = settings
+        self._topics: frozenset[str] | None = None
+        self._partitions = OwnedPartitions()
+        self._poll_timer = PollTimer(settings.max_poll_interval_ms)
+        self._not_before_ms = 0
+        self._next_heartbeat_ms = 0
+        #: A fatal error, which ends the membership until the application subscribes again.
+        self.error: KafkaError | None = None
 
     @property
     def owned(self) -> frozenset[TopicPartition]:
         """The partitions that this member may read."""
-        ...
+        return self._partitions.owned
 
     @property
+    @abstractmethod
     def identity(self) -> Identity: ...
 
     @property
+    @abstractmethod
     def is_stable(self) -> bool:
         """Whether the member has joined, has its assignment and knows of no pending change."""
-        ...
 
+    @abstractmethod
     def subscribe(self, topics: Collection[str], regex: str | None = None) -> None:
         """Subscribe to `topics`, or to the topics that match `regex` on the coordinator."""
-        ...
 
     def on_poll_begin(self, now_ms: int) -> None:
         """Record that the application has entered `poll` and can run callbacks."""
-        ...
+        self._poll_timer.on_poll_begin(now_ms)
 
     def on_poll_end(self, now_ms: int) -> None:
         """Record that `poll` has returned, which starts the max.poll.interval.ms timer."""
-        ...
+        self._poll_timer.on_poll_end(now_ms)
 
+    @abstractmethod
     def next_request(self, now_ms: int) -> GroupRequest | None:
         """Return the request to send now, if any. It counts as in flight until `on_response`."""
-        ...
 
+    @abstractmethod
     def on_response(self, answer: Response | KafkaError, now_ms: int) -> bool:
         """Handle the request's response or error. Return whether the coordinator must be looked up again."""
-        ...
 
+    @abstractmethod
     def wake_ms(self, now_ms: int) -> int | None:
         """Return the time at which to call `next_request` again if no event occurs first."""
-        ...
 
     def next_callback(self) -> Callback | None:
         """Return the next rebalance callback to run, if any."""
-        ...
+        return self._partitions.next_callback
 
     def on_callback_done(self, callback: Callback) -> None:
         """Record that the callback returned by `next_callback` has run."""
-        ...
+        self._partitions.on_callback_done(callback)
 
+    @abstractmethod
     def on_commit_rejected(self, code: ErrorCode, now_ms: int) -> None:
         """Handle the coordinator's rejection of an offset commit."""
-        ...
 
+    @abstractmethod
     def leave(self) -> GroupRequest | None:
         """Return the request that leaves the group, or None if no request is needed."""
-        ...
 
     @property
+    @abstractmethod
     def leader_task(self) -> LeaderTask | None:
         """The assignment to compute, if any. Report the result with `on_assignment_computed`."""
-        ...
 
+    @abstractmethod
     def on_assignment_computed(
         self, assignments: Mapping[str, Sequence[TopicPartition]], counts: Mapping[str, int], now_ms: int
     ) -> None:
         """Accept the leader's assignment and the partition counts from which it was computed."""
-        ...
 
+    @abstractmethod
     def on_metadata(self, counts: Mapping[str, int], names: Mapping[Uuid, str], now_ms: int) -> None:
         """Update the known partition counts and topic names."""
-        ...
 
     @property
+    @abstractmethod
     def group_topics(self) -> frozenset[str]:
         """Topics whose metadata is needed in addition to the subscribed topics."""
-        ...
 
     @property
+    @abstractmethod
     def unresolved_topic_ids(self) -> frozenset[Uuid]:
         """Ids of assigned topics whose names are not known yet."""
-        ...
 
 
 add_former_names(__name__)

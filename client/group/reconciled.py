@@ -12,17 +12,17 @@ from typing import Final
 
 from client.errors import error_code, heartbeat_failure
 from client.group.membership import (
+    COORDINATOR_BUSY,
     COORDINATOR_LOST,
     Assigned,
     Callback,
     GroupRequest,
     Identity,
     LeaderTask,
+    Membership,
     MembershipSettings,
-    OwnedPartitions,
     Revoked,
 )
-from client.group.poll_timer import PollTimer
 from client.group.protocol import by_topic
 from cluster.errors import ErrorCode, KafkaError
 from cluster.former_names import add_former_names
@@ -46,19 +46,16 @@ _INITIAL_INTERVAL_MS: Final = 5000
 
 #: Errors that mean the coordinator has removed this member or rejects its epoch.
 _FENCED: Final = frozenset({ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.UNKNOWN_MEMBER_ID})
-_RETRIABLE: Final = frozenset({ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.THROTTLING_QUOTA_EXCEEDED})
 
 
-class ConsumerProtocolMembership:
+class ConsumerProtocolMembership(Membership):
     """Implements `Membership` for the consumer protocol. `member_id` must be unique and lasts for the member's life."""
 
     def __init__(self, settings: MembershipSettings, member_id: str) -> None:
-        self._settings = settings
+        super().__init__(settings)
         self._member_id = member_id
         self._epoch = _JOIN_EPOCH
-        self._topics: frozenset[str] | None = None
         self._regex: str | None = None
-        self._partitions = OwnedPartitions()
         #: The target assignment, or None until the coordinator has sent one.
         self._target: dict[Uuid, frozenset[int]] | None = None
         self._topic_ids: dict[str, Uuid] = {}
@@ -68,14 +65,6 @@ class ConsumerProtocolMembership:
         self._last_sent: tuple[frozenset[str], str | None, frozenset[TopicPartition]] | None = None
         self._is_ack_due = False
         self._interval_ms = _INITIAL_INTERVAL_MS
-        self._next_heartbeat_ms = 0
-        self._not_before_ms = 0
-        self._poll_timer = PollTimer(settings.max_poll_interval_ms)
-        self.error: KafkaError | None = None
-
-    @property
-    def owned(self) -> frozenset[TopicPartition]:
-        return self._partitions.owned
 
     @property
     def identity(self) -> Identity:
@@ -112,17 +101,8 @@ class ConsumerProtocolMembership:
         self._topics, self._regex = frozenset(topics), regex
         self.error = None
 
-    def on_poll_begin(self, now_ms: int) -> None:
-        self._poll_timer.on_poll_begin(now_ms)
-
-    def on_poll_end(self, now_ms: int) -> None:
-        self._poll_timer.on_poll_end(now_ms)
-
-    def next_callback(self) -> Callback | None:
-        return self._partitions.next_callback
-
     def on_callback_done(self, callback: Callback) -> None:
-        self._partitions.on_callback_done(callback)
+        super().on_callback_done(callback)
         if self._partitions.is_idle:
             self._is_ack_due = self._epoch > _JOIN_EPOCH
             self._reconcile()
@@ -221,7 +201,7 @@ class ConsumerProtocolMembership:
             return False
         # The coordinator may not have applied the changes, so send all fields next time.
         self._last_sent = None
-        if code in COORDINATOR_LOST or code in _RETRIABLE:
+        if code in COORDINATOR_LOST or code in COORDINATOR_BUSY:
             self._not_before_ms = self._next_heartbeat_ms = now_ms + self._settings.retry_backoff_ms
             return code in COORDINATOR_LOST
         # A member's group is gone if the cluster was created again. For a join, the code means another type of group.
