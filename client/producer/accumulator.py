@@ -102,7 +102,7 @@ class Batch:
         self.record_count = 0
         #: The error of the latest failed attempt.
         self.last_error: KafkaError | None = None
-        #: Upper bound on the memory used by the records.
+        #: Upper bound on the memory used by the records and their callbacks.
         self.size_bytes = 0
         self._builder = BatchBuilder(compression=compression, transactional=transactional)
         #: Uncompressed size of the batch, including its header.
@@ -268,6 +268,11 @@ class Accumulator:
         self._used_bytes = used_bytes
         return batch
 
+    def reserve(self, batch: Batch, size_bytes: int) -> None:
+        """Count memory that is not sent, and is in use for as long as `batch` is pending."""
+        batch.size_bytes += size_bytes
+        self._used_bytes += size_bytes
+
     def ready(self, now_ms: int) -> list[TopicPartition]:
         """Return the partitions that have a batch ready to send, oldest batch first."""
         sendable = []
@@ -373,6 +378,7 @@ class Accumulator:
             state.unacked.insert(state.unacked.index(batch), half)
             self._used_bytes += half.size_bytes
             halves.append(half)
+        self.reserve(halves[-1], batch.size_bytes - sum(half.size_bytes for half in halves))
         self._remove(batch)
         return halves
 

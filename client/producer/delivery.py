@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Callable, Generator
 from dataclasses import dataclass
-from functools import partial
 from typing import Any, Final, NamedTuple
 
 from cluster.errors import KafkaError
@@ -11,6 +10,8 @@ from cluster.ids import TopicPartition
 from cluster.tasks.await_shared import await_shared
 
 NO_OFFSET: Final = -1
+#: What a pending `on_delivery` takes of buffer.memory: its `Delivery`, its `_Report`, and asyncio's entry and context.
+ON_DELIVERY_BYTES: Final = 320
 
 
 class RecordMetadata(NamedTuple):
@@ -70,16 +71,13 @@ class Delivery:
 
     def add_done_callback(self, callback: OnDelivery) -> None:
         """Call `callback` when the record is acknowledged or fails. If it already has, the call is scheduled now."""
-        self._outcome.add_done_callback(partial(self._run_callback, callback))
+        self._outcome.add_done_callback(_Report(self, callback))
 
     def __await__(self) -> Generator[Any, None, RecordMetadata]:
         # The records of a batch share one future. Cancelling one waiter must not cancel it for the others.
         yield from await_shared(self._outcome).__await__()
         outcome, index = self._own_outcome()
         return self._metadata(outcome.result(), index)
-
-    def _run_callback(self, callback: OnDelivery, _outcome: "asyncio.Future[BatchAck]") -> None:
-        callback(*self._result())
 
     def _result(self) -> tuple[RecordMetadata | None, KafkaError | None]:
         """Return the metadata or the error of a delivery that is done. Any thread may call it."""
@@ -106,3 +104,14 @@ class Delivery:
             offset if offset == NO_OFFSET else offset + index,
             self._timestamp if ack.log_append_time < 0 else ack.log_append_time,
         )
+
+
+@dataclass(slots=True, eq=False)
+class _Report:
+    """Calls a delivery callback. A `partial` would take five times the memory."""
+
+    delivery: Delivery
+    callback: OnDelivery
+
+    def __call__(self, _outcome: "asyncio.Future[BatchAck]") -> None:
+        self.callback(*self.delivery._result())

@@ -21,7 +21,7 @@ from client.network.connection import Connection
 from client.network.problem_log import log
 from client.network.retry import STALE_METADATA, TRANSIENT, backoff_ms
 from client.producer.accumulator import Accumulator, AccumulatorSettings, Batch, ProducerId
-from client.producer.delivery import NO_OFFSET, BatchAck, Counters, Delivery, OnDelivery
+from client.producer.delivery import NO_OFFSET, ON_DELIVERY_BYTES, BatchAck, Counters, Delivery, OnDelivery
 from client.producer.transaction_session import TransactionSession
 from client.producer.transactions import (
     CONCURRENT_TXN_BACKOFF_MS,
@@ -112,6 +112,8 @@ class Sender:
         self, partition: TopicPartition, record: RecordFields, size_bytes: int, on_delivery: OnDelivery | None
     ) -> Delivery | None:
         """Queue a record, or return None if there is no room for it."""
+        if on_delivery is not None and not self._accumulator.has_capacity(size_bytes + ON_DELIVERY_BYTES):
+            return None
         batch = self._accumulator.append_quietly(partition, record, size_bytes)
         if batch is None:
             if not self._accumulator.has_capacity(size_bytes):
@@ -128,6 +130,7 @@ class Sender:
         self.counters.pending += 1
         delivery = Delivery(self._outcomes[batch.number], partition, batch.record_count - 1, record[2])
         if on_delivery is not None:
+            self._accumulator.reserve(batch, ON_DELIVERY_BYTES)
             delivery.add_done_callback(on_delivery)
         return delivery
 

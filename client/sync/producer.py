@@ -17,7 +17,7 @@ from client.arguments import check_timeout
 from client.config import Setting, merge_settings
 from client.errors import closed_error
 from client.producer import producer
-from client.producer.delivery import Counters, Delivery, OnDelivery, RecordMetadata
+from client.producer.delivery import ON_DELIVERY_BYTES, Counters, Delivery, OnDelivery, RecordMetadata
 from client.producer.encoder import HeaderPairs
 from client.producer.intake import Partitioner, Send
 from client.producer.sender import EXIT_FLUSH_MS
@@ -159,7 +159,7 @@ class Producer(Facade[producer.Producer[SentKeyT, SentValueT]], Generic[SentKeyT
             raise closed_error("producer")
         send = intake.prepare(topic, key, value, partition, timestamp_ms, headers, on_delivery)
         future = DeliveryFuture(thread)
-        sends.credit_bytes -= send[1]
+        sends.credit_bytes -= send[1] if on_delivery is None else send[1] + ON_DELIVERY_BYTES
         if (send[0] is None or sends.credit_bytes < 0) and self._may_wait():
             thread.wait(sends.admit_waiting(send, future))
         else:

@@ -1,6 +1,7 @@
 """Tests that the producer writes every acknowledged record exactly once and in order."""
 
 import asyncio
+import tracemalloc
 from collections.abc import Awaitable, Callable
 
 import pytest
@@ -549,3 +550,23 @@ def test_a_record_that_follows_the_cancellation_of_the_sender_is_not_taken_for_a
         assert [value for _, value in log.records()] == [b"started", b"stopped"]
 
     run(scenario)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("on_delivery", [None, lambda *_: None])
+def test_pending_records_and_their_callbacks_stay_within_buffer_memory(on_delivery) -> None:
+    async def scenario(fake: FakeCluster, producer: Producer) -> None:
+        fake.add_topic("orders")
+        await producer.send("orders", b"first")
+        tracemalloc.start()
+        try:
+            while producer._sender.free_bytes > 1000:
+                await producer.send("orders", b"value", on_delivery=on_delivery)
+            used_bytes, _ = tracemalloc.get_traced_memory()
+        finally:
+            tracemalloc.stop()
+        assert used_bytes <= 300_000
+        await producer.flush()
+        assert producer._sender.free_bytes == 300_000
+
+    run(scenario, buffer_memory=300_000, batch_size=300_000, linger_ms=60_000)
