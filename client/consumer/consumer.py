@@ -152,7 +152,7 @@ class Consumer(Generic[KeyT, ValueT]):
 
         A failed commit is logged but not raised, because the caller can no longer retry it. A second call waits for the
         first. The commit includes the last records returned, unless the caller is handling an exception, or the task
-        that took them was cancelled, has failed or is still at work.
+        that has them was cancelled, has failed or is still at work. A task that waits for the caller is not at work.
         """
         await self._close(caller(), timeout_ms)
 
@@ -203,7 +203,6 @@ class Consumer(Generic[KeyT, ValueT]):
     def group_metadata(self) -> Identity:
         """This consumer's group identity, for committing its offsets in a transaction (KIP-447)."""
         self._progress.has_transactions = self._coordinator is not None and not self._config.enable_auto_commit
-        self._progress.on_offsets_shared()
         if self._session is not None:
             return self._session.last_identity
         return Identity(self._config.group_id)
@@ -367,14 +366,19 @@ class Consumer(Generic[KeyT, ValueT]):
         self._check_open()
         self._check_not_in_listener("poll")
         self._loop = asyncio.get_running_loop()
-        if worker.task is not None and worker.task not in self._worker_tasks:
-            self._worker_tasks.add(worker.task)
-            worker.task.add_done_callback(self._on_worker_ended)
-        self._progress.on_request(worker, self._clock.now_ms())
+        self._on_request(worker)
         await self._cluster.background.let_run()
         records_max = await self._fill(timeout_ms, max_records)
-        self._progress.on_request(worker, self._clock.now_ms())
+        worker.note_waiting_tasks()
+        self._on_request(worker)
         return records_max
+
+    def _on_request(self, worker: Worker) -> None:
+        for task in worker.tasks:
+            if task not in self._worker_tasks:
+                self._worker_tasks.add(task)
+                task.add_done_callback(self._on_worker_ended)
+        self._progress.on_request(worker, self._clock.now_ms())
 
     def _on_worker_ended(self, task: "asyncio.Task[Any]") -> None:
         """Another worker may be waiting, and gets the records that this one has left."""
@@ -460,7 +464,6 @@ class Consumer(Generic[KeyT, ValueT]):
         Pass the result to `producer.send_offsets` to commit it in a transaction.
         """
         self._progress.review(self._clock.now_ms())
-        self._progress.on_offsets_shared()
         return self._progress.returned()
 
     def commit_async(self, offsets: Offsets | None = None, callback: CommitCallback | None = None) -> None:

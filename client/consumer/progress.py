@@ -1,7 +1,7 @@
 """How far the program has handled each partition, and in which topic of that name. Every commit comes from here.
 
-A record is handled once its worker asks for more or commits. Leaving a buffer never makes it handled. A task that ends
-normally may have returned its records, so those are handled once the program asks for more, commits or closes normally.
+A record is handled once its worker asks for more, commits or closes normally. Leaving a buffer never makes it handled.
+Nor does the end of its task, which may have returned the record.
 If the work may have been cut short, the partition goes back to the worker's first record.
 """
 
@@ -42,7 +42,7 @@ class Progress:
         self._others: dict[Worker, _Work] = {}
         #: The topic of the last records that the program got, in which it means the offsets that it names.
         self.read_topic_ids: dict[TopicPartition, Uuid] = {}
-        #: Whether a producer may commit the offsets.
+        #: Whether a producer may commit the offsets. Only the coordinator then knows which records are handled.
         self.has_transactions = False
         #: Called with the partitions that start again in a new topic.
         self.on_recreated: Callable[[list[TopicPartition]], None] = lambda _: None
@@ -55,7 +55,7 @@ class Progress:
             self._others[self.worker] = _Work(self._ready.offsets_in_hand(), now_ms)
         self.worker, self._ready.in_hand = worker, ()
         if self._others:
-            self._finish(lambda other: other.task is worker.task)
+            self._finish(lambda other: other.is_continued_by(worker))
             self.review(now_ms)
 
     def on_commit(self, committer: Caller, now_ms: int) -> None:
@@ -63,18 +63,11 @@ class Progress:
         self.review(now_ms)
         self._finish(lambda worker: worker.is_same(committer) or not worker.is_interrupted())
 
-    def on_offsets_shared(self) -> None:
-        """The program has taken an argument of `send_offsets`."""
-        for worker in self._workers():
-            worker.may_have_committed = self.has_transactions
-
     def on_end(self, closer: Caller) -> None:
         """The program gives up all partitions."""
         self._repeat(
             lambda worker: (
-                worker.has_new_exception(closer)
-                or worker.is_interrupted()
-                or (not worker.is_same(closer) and worker.is_running())
+                worker.has_new_exception(closer) or worker.is_interrupted() or not worker.has_finished(closer)
             )
         )
         self._finish(lambda _: True)
@@ -188,11 +181,7 @@ class Progress:
         """Make the records of some workers the next ones again."""
         workers = list(filter(is_in_doubt, self._workers()))
         if firsts := self._first_in_hand(workers):
-            returned = self.returned()
-            self._ready.remove(firsts.__contains__)
-            for partition in firsts.keys() & returned.keys():
-                if any(each.may_have_committed for each in workers):
-                    self._fetcher.seek_to_committed(partition)
-                else:
-                    self._fetcher.seek(partition, min(firsts[partition], returned[partition].offset))
+            removed = self._ready.remove(firsts.__contains__)
+            for partition, offset in (*firsts.items(), *removed.items()):
+                self._fetcher.rewind(partition, offset, skips_committed=self.has_transactions)
         self._finish(workers.__contains__)

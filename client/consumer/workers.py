@@ -1,4 +1,7 @@
-"""Tells which task or thread has asked for records, and whether its work on them may have been cut short."""
+"""Tells which task or thread has asked for records, and whether its work on them may have been cut short.
+
+A task works for the tasks that wait for it. Its calls count as theirs, and its records become theirs when it returns.
+"""
 
 import asyncio
 import inspect
@@ -10,6 +13,8 @@ from collections.abc import Callable
 from contextvars import ContextVar
 from functools import wraps
 from typing import Any, Final, NamedTuple, TypeVar, cast
+
+from client.consumer.waiting_tasks import handled_exceptions, waits_for
 
 MethodT = TypeVar("MethodT", bound=Callable[..., Any])
 
@@ -61,8 +66,19 @@ class Worker:
         self._asker = asker
         #: Workers with the same task have one set of records in hand. So have all threads, as a pool takes turns.
         self.task: asyncio.Task[Any] | None = None
-        #: Whether its offsets may be in a transaction. Only the coordinator then knows which records are handled.
-        self.may_have_committed = False
+        #: `task` and the tasks that have waited for it, each with its number of cancellations at that time.
+        self.tasks: dict[asyncio.Task[Any], int] = {}
+
+    def note_waiting_tasks(self) -> None:
+        """Add to `tasks` those that wait now."""
+
+    def is_continued_by(self, other: "Worker") -> bool:
+        """Return whether a request of `other` says that this worker's records are handled."""
+        return other.task is self.task
+
+    def has_finished(self, closer: Caller) -> bool:
+        """Return whether the work has ended, or has led to this call of `close`."""
+        return self.is_same(closer) or not self.is_running()
 
     def is_same(self, other: Caller) -> bool:
         return other.identity == self._asker.identity
@@ -84,19 +100,53 @@ class TaskWorker(Worker):
     def __init__(self, asker: Caller, task: "asyncio.Task[Any]") -> None:
         super().__init__(asker)
         self.task = task
-        self._cancellations = task.cancelling()
+        self.tasks[task] = task.cancelling()
+        self._waiting: dict[asyncio.Task[Any], list[asyncio.Task[Any]]] = {}
+        self.note_waiting_tasks()
+
+    def note_waiting_tasks(self) -> None:
+        for task, waiting in waits_for(self.task, includes_races=True).items():
+            self.tasks.setdefault(task, task.cancelling())
+            if waiting:
+                self._waiting[task] = waiting
+
+    def is_continued_by(self, other: Worker) -> bool:
+        return other.task is self.task or any(each in other.tasks and not each.done() for each in self._holders())
+
+    def has_finished(self, closer: Caller) -> bool:
+        closing = waits_for(closer.identity, includes_races=False) if isinstance(closer.identity, asyncio.Task) else {}
+        return all(task.done() or task in closing for task in self._holders())
+
+    def has_new_exception(self, other: Caller) -> bool:
+        """Another task than the worker's also stands for the tasks that wait for it."""
+        if isinstance(other.identity, asyncio.Task) and not self.is_same(other):
+            for task in waits_for(other.identity, includes_races=True).keys() - {other.identity}:
+                if any(id(each) != self._asker.exception_id for each in handled_exceptions(task)):
+                    return True
+        return super().has_new_exception(other)
+
+    def is_same(self, other: Caller) -> bool:
+        return other.identity in self._holders()
 
     def is_running(self) -> bool:
-        return not self.task.done()
+        return not all(each.done() for each in self._holders())
 
     def is_interrupted(self) -> bool:
+        return any(map(self._is_interrupted, self._holders()))
+
+    def _holders(self) -> "list[asyncio.Task[Any]]":
+        """Return the task that has asked, and the tasks to which its records may have been returned since."""
+        holders = [self.task]
+        for task in holders:
+            if task.done() and not self._is_interrupted(task):
+                holders.extend(each for each in self._waiting.get(task, ()) if each not in holders)
+        return holders
+
+    def _is_interrupted(self, task: "asyncio.Task[Any]") -> bool:
         """Return whether the task has raised, or was cancelled, even if it has caught that."""
-        task = self.task
         # Only a failed task keeps a stack. `exception` would keep asyncio from logging the failure.
         return (
-            task.cancelled()
-            or task.cancelling() > self._cancellations
-            or (task.done() and bool(task.get_stack(limit=1)))
+            task.cancelled() or task.cancelling() > self.tasks[task] or (task.done() and bool(task.get_stack(limit=1)))
         )
 
 

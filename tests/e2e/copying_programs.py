@@ -14,9 +14,12 @@ def service(settings, reading, topic, output):
     import uvicorn
     from fastapi import FastAPI
 
+    async def take(consumer):
+        return await consumer.poll(1000)
+
     async def copy(consumer, producer):
         while True:
-            for record in await consumer.poll(1000):
+            for record in await asyncio.wait_for(take(consumer), 60):
                 await asyncio.sleep(0.01)
                 await producer.send(output, record.value)
                 print(record.offset, flush=True)

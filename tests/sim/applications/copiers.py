@@ -12,40 +12,51 @@ from tests.sim.applications.source import Source
 _EXACTLY_ONCE = {"enable_auto_commit": (False,), "isolation_level": ("read_committed",), "max_poll_records": (9, 500)}
 
 
-async def _copy(site, consumer, producer, records):
-    async with producer.transaction():
-        for record in records:
-            await producer.send("out", record.value, partition=record.partition)
-        if site.chance(0.1):
-            await asyncio.sleep(3)
-        await producer.send_offsets(consumer.consumed(), consumer.group_metadata)
-        if site.chance(0.05):
+class _Copier:
+    def __init__(self, site, consumer, producer):
+        self.site, self.consumer, self.producer = site, consumer, producer
+        #: Whether it computes its offsets, and keeps `group_metadata` until a transaction is aborted.
+        self.keeps_identity, self.identity = site.chance(0.5), None
+
+    async def copy(self, records):
+        site, consumer, producer = self.site, self.consumer, self.producer
+        async with producer.transaction():
+            for record in records:
+                await producer.send("out", record.value, partition=record.partition)
+            if site.chance(0.1):
+                await asyncio.sleep(3)
+            if self.keeps_identity:
+                self.identity = self.identity or consumer.group_metadata
+                await producer.send_offsets({each[:2]: each.offset + 1 for each in records}, self.identity)
+            else:
+                await producer.send_offsets(consumer.consumed(), consumer.group_metadata)
+            if site.chance(0.05):
+                raise WorkFailed
+
+    async def take_turn(self):
+        """Copy the records of one poll. The work that follows the transaction may fail."""
+        try:
+            if records := await self.site.call(self.consumer.poll(500)):
+                await self.site.call(self.copy(records))
+        except (AbortableError, WorkFailed, Cut):
+            self.identity = None
+            self.consumer.seek_to_committed()
+            await asyncio.sleep(0.01)
+        if self.site.chance(0.3):
             raise WorkFailed
-
-
-async def _take_turn(site, consumer, producer):
-    """Copy the records of one poll. The work that follows the transaction may fail."""
-    try:
-        if records := await site.call(consumer.poll(500)):
-            await site.call(_copy(site, consumer, producer, records))
-    except (AbortableError, WorkFailed, Cut):
-        consumer.seek_to_committed()
-        await asyncio.sleep(0.01)
-    if site.chance(0.3):
-        raise WorkFailed
 
 
 async def _work(site, name, group):
     while True:
         consumer = site.client(Consumer, **site.draw(READING | _EXACTLY_ONCE) | group)
         producer = site.client(Producer, transactional_id=name, transaction_timeout_ms=20_000, **site.draw(WRITING))
+        copier = _Copier(site, consumer, producer)
         with suppress(KafkaError):
             async with consumer, producer:
                 consumer.subscribe("in")
                 while not site.chance(0.02):
-                    turn = _take_turn(site, consumer, producer)
                     with suppress(WorkFailed):
-                        await (site.spare(asyncio.create_task(turn)) if site.chance(0.5) else turn)
+                        await site.delegate(copier.take_turn)
 
 
 async def copiers(site):

@@ -84,6 +84,9 @@ class LoneReader(RebalanceListener):
     async def cancel_all(self):
         self.site.cancel_all()
 
+    async def close(self):
+        await self.consumer.close()
+
     async def check(self):
         assert {each: await self.consumer.position(each) for each in self.positions} == self.positions
         await self.check_commits(self.consumer)
@@ -107,6 +110,10 @@ class LoneReader(RebalanceListener):
                     await self.consumer.commit()
                     raise AssertionError("a consumer that has lost its membership has committed")
             else:
+                await self.write()
+                with suppress(Cut):
+                    await self.site.delegate(self.read)
+                await self.site.delegate(self.close)
                 self.committed = self.positions
         async with self.site.client(Consumer, group_id="workers") as other:
             await self.check_commits(other)

@@ -60,7 +60,9 @@ FAULTS = {
         Fault("a cancelled worker is done", TaskWorker.is_interrupted, "return ", "return False and "),
         Fault("close overlooks an exception", Progress.on_end, "worker.has_new_exception(closer)", "False"),
         Fault("a task's result is handled", Progress.review, "worker is not self.worker and ", ""),
-        Fault("one worker speaks for all", Progress.on_request, "other.task is worker.task", "True"),
+        Fault("one worker speaks for all", Progress.on_request, "other.is_continued_by(worker)", "True"),
+        Fault("a helper task keeps its records", TaskWorker._holders, "task.done()", "False"),
+        Fault("a helper task hides an exception", TaskWorker.has_new_exception, "handled_exceptions(task)", "()"),
         Fault(
             "a pause forgets the records in hand", Consumer.pause, "paused = ", "self._ready.in_hand = (); paused = "
         ),
@@ -69,6 +71,7 @@ FAULTS = {
         Fault("a commit has no topic id", PendingCommits.add, "topic_id(partition)", "ZERO_UUID"),
     ],
     "lone_reader": [
+        Fault("a task that waits for close is at work", TaskWorker.has_finished, "task in closing", "False"),
         Fault("a poll keeps the loop", Consumer._fill_for, "await self._cluster.background.let_run()", "pass"),
         Fault(
             "a second pattern is ignored", GroupSession.subscribe_pattern, "_watcher = ", "_watcher = self._watcher or "
@@ -81,7 +84,7 @@ FAULTS = {
         Fault("a poll decompresses everything", Fetcher.take, "max(1, ", "max(2**40, "),
     ],
     "copiers": [
-        Fault("a committed transaction is repeated", Progress.on_offsets_shared, "self.has_transactions", "False"),
+        Fault("a committed transaction is repeated", Progress._repeat, "self.has_transactions", "False"),
         Fault("a former member sends offsets", Consumer.group_metadata.fget, "last_identity", "membership.identity"),
     ],
     "developer": [

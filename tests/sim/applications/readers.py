@@ -10,6 +10,7 @@ from contextlib import suppress
 from client import Consumer, RebalanceListener
 from cluster.errors import KafkaError
 from tests.sim.applications.cancellation import Cut
+from tests.sim.applications.delegation import WAYS, directly, unseen
 from tests.sim.applications.site import GROUP, READING, WorkFailed
 from tests.sim.applications.source import Source
 
@@ -45,17 +46,14 @@ class Member(RebalanceListener):
             taken = await site.call(request, 0.4)
         return [taken] if self.iterates else taken
 
-    async def take_in_own_task(self):
-        """As `wait_for` runs a function of the program. The task has ended before the work on its records begins."""
-        return await self.site.spare(asyncio.create_task(self.take()))
-
-    async def work(self, take, *, is_alone=True):
+    async def work(self, ways, *, is_alone=True):
+        """Each request for records is made in one of these ways."""
         site, consumer = self.site, self.consumer
         while not self.group.is_done and not site.chance(0.01):
             if not site.chance(0.7):
                 consumer.resume(*consumer.paused)
             try:
-                records = await take()
+                records = await site.delegate(self.take, self.rng.choice(ways))
             except (Cut, TimeoutError, KafkaError):
                 await asyncio.sleep(0.02)
                 continue
@@ -87,20 +85,23 @@ class Member(RebalanceListener):
 
     async def in_block(self):
         async with self.consumer:
-            await self.work(self.rng.choice((self.take, self.take_in_own_task)))
+            await self.work(self.rng.choice(([directly], [unseen], WAYS)))
 
     async def with_finally(self):
         try:
-            await self.work(self.rng.choice((self.take, self.take_in_own_task)))
+            await self.work(self.rng.choice(([directly], [unseen], WAYS)))
         finally:
-            await self.site.call(self.consumer.close())
+            await self.site.delegate(self.close)
+
+    async def close(self):
+        await self.site.call(self.consumer.close())
 
     async def in_lifespan(self):
         """The block holds tasks, which are cancelled and may be started again."""
-        site, count = self.site, self.rng.choice((1, 1, 2))
+        site, count, ways = self.site, self.rng.choice((1, 1, 2)), self.rng.choice(([directly], WAYS))
         async with self.consumer:
             for _ in range(self.rng.randint(1, 3)):
-                tasks = [asyncio.create_task(self.work(self.take, is_alone=count == 1)) for _ in range(count)]
+                tasks = [asyncio.create_task(self.work(ways, is_alone=count == 1)) for _ in range(count)]
                 await asyncio.wait(tasks, timeout=self.rng.uniform(0.2, 1.5) if site.is_storm else None)
                 for task in tasks:
                     task.cancel()

@@ -12,6 +12,7 @@ from client.config import client_config, consumer_config, producer_config, share
 from client.network.client import Cluster
 from cluster.ids import TopicPartition
 from tests.sim.applications.cancellation import Cancellation, cancel_during
+from tests.sim.applications.delegation import WAYS
 from tests.sim.host import SimClock, SimRng
 from tests.sim.invariants import Observer
 from tests.sim.run import run_story
@@ -182,6 +183,11 @@ class Site:
     def spare(self, task):
         self._spared.add(task)
         return task
+
+    async def delegate(self, function, way=None):
+        """Await an async function of the application in one of the `WAYS`."""
+        way = way or self.rng.choice(WAYS)
+        return await way(function, lambda each: self.spare(asyncio.create_task(each())))
 
     async def call(self, work, probability=0.15):
         """Await a call of the client. Raises Cut if it was cancelled, which happens with this probability."""

@@ -14,6 +14,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.wire.messages.groups import HEARTBEAT, JOIN_GROUP, LEAVE_GROUP, HeartbeatResponse, JoinGroupResponse
 from cluster.wire.messages.offsets import OFFSET_COMMIT, OFFSET_FETCH
+from tests.sim.applications.delegation import unseen
 from tests.unit.client.consumer.test_consumer import fill
 from tests.unit.client.fake_cluster import FakeCluster, InjectedFault
 
@@ -427,7 +428,7 @@ def test_a_failed_worker_leaves_only_the_records_that_it_has_not_committed(has_s
         async def work() -> None:
             assert len(await consumer.poll(10_000)) == 3
             if has_second_worker:
-                await asyncio.create_task(ask())
+                await unseen(ask, lambda work: asyncio.create_task(work()))
             await consumer.commit({A: 2})
             raise LookupError
 
@@ -444,14 +445,15 @@ def test_a_failed_worker_leaves_only_the_records_that_it_has_not_committed(has_s
     run(scenario)
 
 
-@pytest.mark.parametrize(("sends_offsets", "position"), [(False, 1), (True, 0)])
-def test_a_failed_worker_goes_back_to_the_committed_offset_only_after_send_offsets(sends_offsets, position) -> None:
+@pytest.mark.parametrize(("committed", "position"), [(None, 1), (0, 1), (2, 2)])
+def test_a_failed_worker_leaves_its_last_record_unless_another_client_has_committed_it(committed, position) -> None:
     async def scenario(fake: FakeCluster) -> None:
         async def work() -> None:
             for _ in range(2):
                 await anext(consumer)
-            if sends_offsets:
-                consumer.consumed()
+            if committed is not None:
+                async with Consumer(settings(fake)) as other:
+                    await other.commit({A: committed})
             raise LookupError
 
         async with Consumer(settings(fake, enable_auto_commit=False)) as consumer:
