@@ -11,6 +11,7 @@ from client.consumer.fetcher import Fetcher
 from client.consumer.pending_commits import PendingCommits
 from client.consumer.progress import Progress
 from client.consumer.ready_records import ReadyRecords
+from client.consumer.waiting_tasks import handled_exceptions
 from client.consumer.workers import TaskWorker
 from client.group.reconciled import ConsumerProtocolMembership
 from client.group.session import GroupSession
@@ -62,7 +63,7 @@ FAULTS = {
         Fault("a task's result is handled", Progress.review, "worker is not self.worker and ", ""),
         Fault("one worker speaks for all", Progress.on_request, "other.is_continued_by(worker)", "True"),
         Fault("a helper task keeps its records", TaskWorker._holders, "task.done()", "False"),
-        Fault("a helper task hides an exception", TaskWorker.has_new_exception, "handled_exceptions(task)", "()"),
+        Fault("a helper task hides an exception", handled_exceptions, "task.get_coro()", "None"),
         Fault(
             "a pause forgets the records in hand", Consumer.pause, "paused = ", "self._ready.in_hand = (); paused = "
         ),
