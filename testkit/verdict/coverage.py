@@ -1,19 +1,15 @@
 """Lists what a series of scenarios has not tested, so that a pass claims no more than was shown. No I/O."""
 
 from collections.abc import Collection, Mapping, Sequence
-from typing import Final
 
 from client.wording import count
 from testkit.proxy.sink_requests import Effect
 from testkit.verdict.accounting import uneven_topics
-from testkit.verdict.fields import CHECK
 from testkit.verdict.findings import Verdict
 from testkit.verdict.plan import Plan
 from testkit.verdict.reference import Reference
 from testkit.verdict.report import Result
 from testkit.verdict.sinks import SinkUse
-
-_NAMES_MAX: Final = 5
 
 
 def untested(
@@ -23,7 +19,7 @@ def untested(
     names: Collection[str],
     hit_topics: Collection[str],
 ) -> list[str]:
-    """`names` are those of all scenarios. In the `hit_topics`, a fault has hit a write while other topics worked."""
+    """`names` are those of all scenarios. In the `hit_topics`, a fault has hit a write."""
     ran = {each.name for each in results if each.finding.verdict is not Verdict.SKIPPED}
     left = [name for name in names if name not in ran]
     if reference is None or len(left) == len(names):
@@ -64,30 +60,19 @@ def untested_at_sinks(plan: Plan, uses: Mapping[str, SinkUse]) -> list[str]:
             continue
         if use.has_writes and Effect.READ in use.effects:
             lines.append(f"error responses to the reads at {variable}, even if they call a function that writes")
-        if targets := use.targets_without_lone_error:
-            names = ", ".join(targets[:_NAMES_MAX]) + (", ..." if targets[_NAMES_MAX:] else "")
-            lines.append(f"whether the program checks {names} at {variable}, as no error hits only those")
     return lines
 
 
 def _unhit_topics(plan: Plan, reference: Reference, hit_topics: Collection[str]) -> list[str]:
-    written = {each.topic for each in reference.records} - {CHECK}
-    lines = []
-    if topics := sorted(written.difference(hit_topics)):
-        lines.append(f"whether the program checks its writes to {', '.join(topics)}, as no fault has hit only those")
-    if topics := sorted({*plan.outputs, *plan.dead_letters}.difference(written, hit_topics)):
-        lines.append(f"any write to {', '.join(topics)} under a fault -> add an input that goes there")
-    return lines
+    written = {each.topic for each in reference.records}
+    topics = ", ".join(sorted({*plan.outputs, *plan.dead_letters}.difference(written, hit_topics)))
+    return [f"any write to {topics} under a fault -> add an input that goes there"] if topics else []
 
 
 def _unchecked_output(plan: Plan, reference: Reference) -> list[str]:
     if reference.is_totals:
         left_out = [_fields_text(reference.left_out, "the totals")] if reference.left_out else []
-        return [
-            "whether the totals without faults are right, and whether a doubled record hides a lost one",
-            "totals that the last record of their key does not include, such as those of earlier windows",
-            *left_out,
-        ]
+        return ["whether the totals without faults are right", *left_out]
     lines = []
     tracer = reference.tracer
     if tracer.untraced_topics and not plan.every_input:
@@ -95,8 +80,6 @@ def _unchecked_output(plan: Plan, reference: Reference) -> list[str]:
         lines.append(f"losses that also happen without faults, as no output repeats an id of {topics}")
     elif not plan.every_input and (absent := tracer.account(reference.records).absent):
         lines.append(f"whether {count(len(absent), 'input')} without any output may be dropped -> pass --every-input")
-    if not reference.is_distinct:
-        lines.append("whether a doubled record hides a lost one, as some outputs are equal -> give each record an id")
     uncompared = {topic: names for topic in reference.fields if (names := reference.uncompared_fields(topic))}
     return lines + [_fields_text(names, topic) for topic, names in uncompared.items()]
 

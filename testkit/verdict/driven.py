@@ -43,7 +43,7 @@ class DrivenTrial(Trial):
         self._probe_count = 0
 
     def has_offered(self, share: float) -> bool:
-        return len(self.accepted) - self._probe_count >= max(1, share * len(self.stage.records))
+        return len(self.accepted) - self._probe_count >= max(1, share * self.size)
 
     @property
     def is_done_with_input(self) -> bool:

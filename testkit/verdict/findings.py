@@ -36,3 +36,6 @@ class Finding(NamedTuple):
     @property
     def is_whole(self) -> bool:
         return self.verdict in (Verdict.RIGHT, Verdict.DOUBLED)
+
+    def passes(self, *, exactly_once: bool) -> bool:
+        return self.verdict is Verdict.RIGHT or (self.is_whole and not exactly_once)

@@ -6,18 +6,19 @@ evidence can turn a loss into UNDECIDED, but never into a pass.
 
 import math
 from collections import Counter, defaultdict
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
 from client.wording import count
 from testkit.verdict.dead_letters import DeadLetters
+from testkit.verdict.fields import CHECK, VALUE, Output, fields_of
 from testkit.verdict.fields import KEY as KEY
-from testkit.verdict.fields import VALUE, Output, fields_of
 from testkit.verdict.findings import Finding, Verdict
 from testkit.verdict.findings import Undecided as Undecided
+from testkit.verdict.ids import unique_fields
 from testkit.verdict.reference import Reference, identity
 from testkit.verdict.reference import make_reference as make_reference
-from testkit.verdict.totals import among, changed_fields, compare_totals, number_fields, peaks
+from testkit.verdict.totals import can_fall, changed_fields, compare_totals, number_fields
 
 
 class Difference(NamedTuple):
@@ -29,11 +30,10 @@ class Difference(NamedTuple):
     unknown: list[Output]
 
 
-def _difference(
-    expected: Sequence[Output], found: Sequence[Output], fields: Mapping[str, tuple[str, ...]]
-) -> Difference:
+def difference(reference: Reference, found: Sequence[Output]) -> Difference:
+    fields = reference.fields
     waiting = defaultdict(list)
-    for record in expected:
+    for record in reference.records:
         waiting[identity(record, fields)].append(record)
     doubled = []
     unknown = []
@@ -44,7 +44,22 @@ def _difference(
             same.pop()
         else:
             doubled.append(record)
-    return Difference([record for same in waiting.values() for record in same], doubled, unknown)
+    missing = [record for same in waiting.values() for record in same]
+    return Difference(missing, doubled, _without_earlier_states(reference, unknown, missing))
+
+
+def _without_earlier_states(reference: Reference, unknown: list[Output], missing: list[Output]) -> list[Output]:
+    """Leave out the rows that a missing row should have replaced. Such a row shows the loss, and no other change."""
+    superseded = {identity(each, reference.fields) for each in reference.superseded}
+    if not (superseded and unknown):
+        return unknown
+    names = [each.name for each in unique_fields(reference.records) if each.topic == CHECK]
+    ids = {(name, row[name]) for row in map(fields_of, missing) for name in names if name in row}
+
+    def has_missing_id(row: Output) -> bool:
+        return not ids.isdisjoint(fields_of(row).items())
+
+    return [each for each in unknown if not (identity(each, reference.fields) in superseded and has_missing_id(each))]
 
 
 def compare(
@@ -56,7 +71,7 @@ def compare(
     """
     if reference.is_totals:
         return _compare_totals(reference, found, exactly_once=exactly_once)
-    missing, doubled, unknown = _difference(reference.records, found, reference.fields)
+    missing, doubled, unknown = difference(reference, found)
     if (missing or doubled) and {each.topic for each in (*missing, *doubled)} <= _periodic_topics(reference):
         reason = "a few equal records differ in number -> name the topics that count with --output"
         return Finding(Verdict.UNDECIDED, reason, missing or doubled)
@@ -192,7 +207,7 @@ def _compare_totals(reference: Reference, found: Sequence[Output], *, exactly_on
         if name not in judged and (unexplained := [each for each in records if each[:2] not in doubled]):
             changed[name] = unexplained
     if not changed:
-        return _judge_falling_totals(reference, found, finding)
+        return _judge_falling_totals(reference, finding)
     records = list(dict.fromkeys(record for each in changed.values() for record in each))
     if changed.keys() <= others.keys():
         return Finding(Verdict.UNDECIDED, _change_text(count(len(records), "key"), list(changed), "add"), records)
@@ -201,13 +216,8 @@ def _compare_totals(reference: Reference, found: Sequence[Output], *, exactly_on
     return Finding(Verdict.UNDECIDED, f"{reason} -> write totals as numbers; if it is harmless, {ignored}", records)
 
 
-def _judge_falling_totals(reference: Reference, found: Sequence[Output], finding: Finding) -> Finding:
-    """The last records show every loss only if the totals never fall."""
-    present = set(among(reference.peaks, found, reference.left_out))
-    if missing := [each for each in reference.peaks if each not in present]:
-        reason = f"totals also fall, and the output lacks {count(len(missing), 'record')} before a fall"
-        return Finding(Verdict.UNDECIDED, f"{reason} -> put the window into the key, or omit --totals", missing)
-    if finding.verdict is Verdict.DOUBLED and peaks(reference.records, reference.id_fields):
+def _judge_falling_totals(reference: Reference, finding: Finding) -> Finding:
+    if finding.verdict is Verdict.DOUBLED and can_fall(reference.records, reference.id_fields):
         reason = f"{finding.reason}, but totals also fall, so a record may be lost"
         return Finding(Verdict.UNDECIDED, f"{reason} -> name only growing totals with --id-field", finding.records)
     return finding
@@ -234,7 +244,7 @@ def is_beyond_repair(reference: Reference, found: Sequence[Output], reread_count
     # Otherwise it is unknown how many outputs one input has.
     if reference.is_totals or len(reference.records) != reference.input_count:
         return False
-    missing, _, unknown = _difference(reference.records, found, reference.fields)
+    missing, _, unknown = difference(reference, found)
     return len(missing) - len(unknown) > max(0, reread_count - new_count)
 
 

@@ -32,3 +32,8 @@ class Plan:
     two_instances: bool = False
     port: int | None = None
     registry_port: int | None = None
+
+    @property
+    def can_overwrite(self) -> bool:
+        """Whether a later output can replace an earlier one. Without --totals, all records of a topic count."""
+        return bool(self.check) or self.totals

@@ -9,15 +9,7 @@ from typing import Any
 from testkit.verdict.fields import HEADER_PREFIX, KEY, VALUE, Output, fields_of, overlaps, time_words
 from testkit.verdict.findings import Undecided, Verdict
 from testkit.verdict.ids import IdIndex, unique_fields
-from testkit.verdict.totals import (
-    among,
-    changed_fields,
-    check_totals_agree,
-    compare_totals,
-    field_names,
-    number_fields,
-    peaks,
-)
+from testkit.verdict.totals import changed_fields, check_totals_agree, compare_totals, field_names, number_fields
 from testkit.verdict.tracing import Tracer
 
 _Fields = Mapping[str, tuple[str, ...]]
@@ -44,8 +36,8 @@ class Reference:
     unnamed_totals: tuple[str, ...] = ()
     #: The fields beside totals that are not compared: the user ignores them, or they differ without faults.
     left_out: tuple[str, ...] = ()
-    #: The records after which a total falls in both runs. A key's last record may not include what these have counted.
-    peaks: Sequence[Output] = ()
+    #: Rows that a control run has shown while some input was absent.
+    superseded: Sequence[Output] = ()
 
     @cached_property
     def is_distinct(self) -> bool:
@@ -126,16 +118,8 @@ def _reference_of_totals(
         if id_fields and name not in id_fields and compare_totals(first, second, [name]).verdict is Verdict.RIGHT
     )
     left_out = tuple(sorted(ignored.union(changed_fields(first, second)).difference(id_fields or numbers, unnamed)))
-    shared = among(peaks(first, id_fields), peaks(second, id_fields), left_out)
     return Reference(
-        first,
-        {},
-        input_count,
-        is_totals=True,
-        id_fields=id_fields,
-        unnamed_totals=unnamed,
-        left_out=left_out,
-        peaks=shared,
+        first, {}, input_count, is_totals=True, id_fields=id_fields, unnamed_totals=unnamed, left_out=left_out
     )
 
 

@@ -21,8 +21,10 @@ from testkit.temporary.cluster_handle import ClusterHandle, helper_cluster
 from testkit.verdict.accounting import describe_inputs
 from testkit.verdict.broker_warnings import BrokerWarnings, with_unsupported_request
 from testkit.verdict.causes import DELIVERIES_MAX, Evidence, Habit
+from testkit.verdict.control import Controls
 from testkit.verdict.coverage import uncompared_topics, untested, untested_at_sinks
 from testkit.verdict.driven import DrivenTrial, finish_driven, take_driven_reference
+from testkit.verdict.fault_table import ACTIONS, FaultTable, hit_one_write
 from testkit.verdict.fields import CHECK, VALUE
 from testkit.verdict.findings import Finding, NotStarted, Undecided, Verdict
 from testkit.verdict.judge import compare, conclude
@@ -31,9 +33,10 @@ from testkit.verdict.outcome import Failure, finish, run_again, take_reference
 from testkit.verdict.plan import Plan
 from testkit.verdict.reference import Reference, without_changing_fields
 from testkit.verdict.report import REFERENCE, Result, details, plain, summary, verdict_text
-from testkit.verdict.scenarios import SCENARIOS, aims_of, missing_proof, used_features
+from testkit.verdict.scenarios import SCENARIOS, aims_of, missing_proof, starting_points, used_features
 from testkit.verdict.stage import Stage
 from testkit.verdict.trial import Aim, Profile, Trial, new_trial_of
+from testkit.verdict.witness import Witness
 from tools.target import Target
 
 _SETTINGS: Final = {
@@ -101,21 +104,29 @@ async def _run(
             each.variable: each.address_through(await relay.listen(each.host, each.port, each.variable))
             for each in plan.sinks
         }
-        series = _Series(Stage(plan, cluster, target, admin, proxy, servers, log, [], relay, sinks), write)
-        results = []
-        for name in (REFERENCE, *plan.scenarios):
-            result = await series.run(name)
-            results.append(result if name == REFERENCE else replace(result, repeat=repeat(name)))
-            # With a partial reference, most further scenarios would be undecided, and slowly so.
-            if series.reference is None or (series.reference.is_partial and result.is_failure):
-                break
+        return await run_series(
+            Stage(plan, cluster, target, admin, proxy, servers, log, [], relay, sinks), repeat, write
+        )
+
+
+async def run_series(stage: Stage, repeat: Callable[[str], str], write: Callable[[str], None]) -> list[Result]:
+    """Do the work of `run_scenarios` on a stage that is ready."""
+    plan = stage.plan
+    series = _Series(stage, write)
+    results = []
+    for name in (REFERENCE, *plan.scenarios):
+        result = await series.run(name)
+        results.append(result if name == REFERENCE else replace(result, repeat=repeat(name)))
+        # Without a witness, most further scenarios would be undecided, and slowly so.
+        if series.reference is None or (series.profile.witness is None and result.is_failure):
+            break
     for result in results:
         if result.needs_attention and (text := details(result)):
             write(f"\n{result.name}: {result.finding.verdict}\n{text}\n")
     gaps = untested(plan, series.reference, results, SCENARIOS, series.hit_topics)
     if series.reference is not None:
         gaps += uncompared_topics(plan, series.profile.ignored)
-        gaps += [*untested_at_sinks(plan, series.profile.sinks), *series.gaps]
+        gaps += [*untested_at_sinks(plan, series.profile.sinks), *series.table.untested(), *series.gaps]
     lines = [
         *(f"warning: {note}" for note in sorted(series.notes)),
         *(f"not tested: {each}" for each in dict.fromkeys(gaps)),
@@ -129,9 +140,10 @@ class _Series:
     """The runs of one command: first the reference, then each scenario."""
 
     def __init__(self, stage: Stage, write: Callable[[str], None] = _print) -> None:
-        self.reference: Reference | None = None
+        self.controls: Controls | None = None
+        self.table = FaultTable()
         self.notes: set[str] = set()
-        #: The topics in which a fault has hit a write that no other failed write could hide.
+        #: The topics in which a fault has hit a write.
         self.hit_topics: set[str] = set()
         #: What the scenarios that ran have not tested.
         self.gaps: list[str] = []
@@ -142,12 +154,16 @@ class _Series:
         self._may_run_again = not stage.plan.drive
         self._broker_warnings = BrokerWarnings([node.log_file for node in stage.cluster.local.nodes])
 
+    @property
+    def reference(self) -> Reference | None:
+        return self.controls.reference if self.controls else None
+
     async def run(self, name: str) -> Result:
         started = time.monotonic()
         self._write(f"{name:<22}")
         has_started = True
         try:
-            result = await (self._take_reference() if self.reference is None else self._try(name, self.reference))
+            result = await (self._take_reference() if self.controls is None else self._try(name, self.controls))
         except Failure as failure:
             result = _with_cause(Result(name, failure.finding, is_failure=True, fault="none"), failure.evidence)
         except _NO_VERDICT as error:
@@ -170,7 +186,9 @@ class _Series:
         await self._stage.load_input()
         take = take_driven_reference if self._stage.plan.drive else take_reference
         reference, self.profile = await take(self._stage)
-        self.reference = reference
+        controls = Controls(self._stage, self.profile, reference)
+        witness = self.profile.witness = None if reference.is_partial else await controls.find_main()
+        self.controls = controls
         if reference.is_partial:
             reason = (
                 f"two runs without faults have only {len(reference.records)} records in common, so some may be lost"
@@ -179,6 +197,10 @@ class _Series:
                 "if each input must have an output, pass --every-input; if the output depends on the order of "
                 "partitions, use --check"
             )
+            return Result(REFERENCE, Finding(Verdict.UNDECIDED, f"{reason} -> {advice}"))
+        if witness is None:
+            reason = "the output does not show the loss of an input that others follow"
+            advice = "give each input a key of its own, or let the output or --check show what each input changes"
             return Result(REFERENCE, Finding(Verdict.UNDECIDED, f"{reason} -> {advice}"))
         compared = [
             f"; {topic} compared by {', '.join(names)}"
@@ -189,83 +211,93 @@ class _Series:
         if inputs not in ("", f"{reference.input_count} written"):
             compared.insert(0, f" ({inputs})")
         reason = f"{count(reference.input_count, 'record')} in, {len(reference.records)} out{''.join(compared)}"
-        return Result(REFERENCE, Finding(Verdict.RIGHT, reason))
+        return Result(REFERENCE, Finding(Verdict.RIGHT, f"{reason}; the witness is {witness.name}"))
 
-    async def _try(self, name: str, reference: Reference) -> Result:
+    async def _try(self, name: str, controls: Controls) -> Result:
         scenario = SCENARIOS[name]
         stage = self._stage
         if not used_features(self.profile, len(stage.cluster.local.nodes), stage.plan)[scenario.needs]:
             return Result(name, Finding(Verdict.SKIPPED, f"needs {scenario.needs}"))
         results = []
-        for aim in aims_of(scenario, self.profile, stage.plan, reference):
-            results.append(await self._try_at(name, aim))
-            if results[-1].is_failure:
-                break
+        for aim in aims_of(scenario, self.profile, stage.plan, controls.reference):
+            for witness in starting_points(scenario, aim, self.profile, stage.plan):
+                result, _ = await self._try_at(name, controls, aim, witness)
+                if result.is_failure:
+                    return result
+                results.append(result)
+        if self.profile.witness is None:
+            results.append(Result(name, Finding(Verdict.UNDECIDED, "no loss was seen, but there is no witness")))
+        elif name in ACTIONS:
+            results += await self.table.run_column(name, controls, partial(self._try_at, name, controls))
         return max(results, key=lambda each: (each.is_failure, each.needs_attention, bool(each.finding.reason)))
 
-    async def _judge_again(self, trial: Trial, reference: Reference, finding: Finding) -> Finding:
+    async def _judge_again(self, trial: Trial, controls: Controls, finding: Finding) -> Finding:
         """Find out whether a field that has changed after a fault also changes without one, and leave it out then."""
         if finding.verdict is not Verdict.UNDECIDED or not finding.records or not self._may_run_again:
             return finding
+        reference = controls.reference
         if reference.is_totals or reference.is_partial:
             return finding
         self._may_run_again = False
-        self.reference = without_changing_fields(reference, await run_again(self._stage, self.profile, reference))
-        if self.reference == reference:
+        controls.reference = without_changing_fields(reference, await run_again(self._stage, self.profile, reference))
+        if controls.reference == reference:
             return finding
         self._may_run_again = True
         exactly_once = self._stage.plan.exactly_once
-        again = compare(self.reference, trial.outputs, trial.traffic.read_topics, exactly_once=exactly_once)
+        again = compare(controls.reference, trial.outputs, trial.traffic.read_topics, exactly_once=exactly_once)
         return finding if again.verdict is Verdict.LOST else conclude(again, unfired=trial.unfired)
 
-    async def _try_at(self, name: str, aim: Aim | None) -> Result:
+    async def _try_at(
+        self, name: str, controls: Controls, aim: Aim | None, witness: Witness | None
+    ) -> tuple[Result, Trial]:
         scenario = SCENARIOS[name]
         stage = self._stage
         for _ in range(_ATTEMPTS_MAX):
-            reference = self.reference
-            assert reference is not None
+            reference = controls.reference
             async with new_trial_of(DrivenTrial if stage.plan.drive else Trial, stage, self.profile) as trial:
-                trial.aim = aim or trial.aim
-                await scenario.inject(trial)
+                trial.aim = (aim or trial.aim)._replace(witness=witness)
+                if witness:
+                    await trial.advance_to(witness, starts=name != "backlog")
+                if trial.aim.write:
+                    await hit_one_write(ACTIONS[name], trial)
+                else:
+                    await scenario.inject(trial)
+                    trial.end_faults()
                 if trial.aim.lone_topic:
                     # The brokers or the REST proxy may write this topic. The summary then names it as not tested.
                     trial.unfired = ""
                 if aim:
                     trial.unfired = trial.unfired or missing_proof(aim, self.profile)
-                if aim and (aim.single_topics or len(self.profile.outputs) == 1):
-                    self.hit_topics |= trial.traffic.hit_topics.intersection(aim.single_topics or self.profile.outputs)
-                requests = trial.traffic.story()
-                trial.end_faults()
+                self.hit_topics |= trial.traffic.hit_topics
                 finding = await (
                     finish_driven(trial, reference) if isinstance(trial, DrivenTrial) else finish(trial, reference)
                 )
             log = stage.log_tail()
-            finding = await self._judge_again(trial, reference, finding)
-            is_accepted = finding.verdict is Verdict.RIGHT or (finding.is_whole and not stage.plan.exactly_once)
+            finding = await self._judge_again(trial, controls, finding)
+            is_accepted = finding.passes(exactly_once=stage.plan.exactly_once)
             # After errors, a program may pause for long. Its gaps say so, and a further attempt would end alike.
-            if trial.aim.with_errors or not (trial.retry_reason and is_accepted):
+            if trial.aim.with_errors or trial.aim.write or not (trial.retry_reason and is_accepted):
                 break
         else:
             self.notes.add(f"{name}: {trial.retry_reason}")
         self.notes |= trial.traffic.warnings()
-        fault = f"{scenario.what} ({aim.place})" if aim and aim.place else scenario.what
-        result = Result(name, finding, fault=fault, requests=requests, log=log, inputs=trial.inputs_text)
+        fault = f"{scenario.what} ({trial.aim.place})" if aim and aim.place else scenario.what
+        result = Result(name, finding, fault=fault, requests=trial.story, log=log, inputs=trial.inputs_text)
         if is_accepted:
-            place = f" ({aim.place})" if aim and aim.sinks else ""
+            place = f" ({aim.place})" if aim and (aim.sinks or aim.write) else ""
             self.gaps += [f"in {name}{place}, {each}" for each in trial.gaps]
         if is_accepted or finding.verdict is Verdict.UNDECIDED:
-            return result
+            return result, trial
         self.profile.has_lost |= finding.verdict is Verdict.LOST
         if skipped := trial.traffic.skipped & trial.ends.keys():
             topic, partition = min(skipped)
             trial.evidence.note(Habit.LATEST, f"the first fetch of {topic}/{partition} began after its records")
         if finding.verdict is Verdict.DOUBLED:
-            return _with_cause(replace(result, is_failure=True), trial.evidence, scenario.if_doubled)
-        assert self.reference is not None
-        lost = {position for each in finding.records for position in self.reference.tracer.sources(each)}
+            return _with_cause(replace(result, is_failure=True), trial.evidence, scenario.if_doubled), trial
+        lost = {position for each in finding.records for position in reference.tracer.sources(each)}
         if lost and all(map(trial.was_delivered_again, lost)):
             trial.evidence.note(Habit.EARLY_MARKER, "a start without faults read the lost inputs again")
-        return _with_cause(replace(result, is_failure=True), trial.evidence, scenario.if_lost, aim)
+        return _with_cause(replace(result, is_failure=True), trial.evidence, scenario.if_lost, aim), trial
 
 
 def _with_cause(result: Result, evidence: Evidence, usual: Habit | None = None, aim: Aim | None = None) -> Result:

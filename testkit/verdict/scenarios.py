@@ -23,7 +23,8 @@ from testkit.verdict.outcome import Outcome
 from testkit.verdict.plan import Plan
 from testkit.verdict.reference import Reference
 from testkit.verdict.sinks import Step
-from testkit.verdict.trial import Aim, Profile, Trial, send
+from testkit.verdict.trial import COMMIT_INTERVAL_S, PATIENCE_S, REACTION_S, Aim, Profile, Trial, send
+from testkit.verdict.witness import Witness
 from tools.test_support.topics import checked
 from tools.test_support.waiting import wait_until
 
@@ -31,9 +32,6 @@ from tools.test_support.waiting import wait_until
 _PART: Final = 0.37
 #: So many records fill no usual batch.
 _FEW: Final = 4
-#: The time that a program gets to act on a response.
-_REACTION_S: Final = 0.3
-_PATIENCE_S: Final = 2.0
 #: A program that sends nothing for this time is taken to wait.
 _QUIET_S: Final = 1.0
 #: In this time a program begins to work on new records.
@@ -45,22 +43,20 @@ _BRIEF: Final = 1 / 8
 #: Most limits of attempts are below this number. Spring's is 10.
 _ATTEMPTS_MIN: Final = 12
 #: Libraries do not retry this error, and it is no reason to skip a record.
-_REFUSAL: Final = "TOPIC_AUTHORIZATION_FAILED"
-#: The time between automatic commits in most libraries.
-_COMMIT_INTERVAL_S: Final = 5.0
+REFUSAL: Final = "TOPIC_AUTHORIZATION_FAILED"
 _HEARTBEATS: Final = ("Heartbeat", "ConsumerGroupHeartbeat", "StreamsGroupHeartbeat")
 
+Action = Literal["hold", "refuse", "lose-response"]
 
-async def _feed_until_fired(trial: Trial, has_fired: Callable[[], object], missing: str, share: float = _PART) -> None:
+
+async def feed_until_fired(trial: Trial, has_fired: Callable[[], object], missing: str, share: float = _PART) -> None:
     """Feed input until the fault fires. A program with large batches needs all of it, or even SIGTERM."""
     profile = trial.profile
     for part in (share, _PART, 1) if share < _PART / 2 else (share, 1):
         await trial.feed(part)
+        await trial.until(lambda: has_fired() or trial.has_fetched_all, profile.pause_s + 5 * PATIENCE_S, restarts=True)
         await trial.until(
-            lambda: has_fired() or trial.has_fetched_all, profile.pause_s + 5 * _PATIENCE_S, restarts=True
-        )
-        await trial.until(
-            lambda: has_fired() or trial.idle_s > profile.pause_s + profile.linger_s + _PATIENCE_S, trial.timeout_s
+            lambda: has_fired() or trial.idle_s > profile.pause_s + profile.linger_s + PATIENCE_S, trial.timeout_s
         )
         if has_fired():
             return
@@ -70,12 +66,10 @@ async def _feed_until_fired(trial: Trial, has_fired: Callable[[], object], missi
         trial.unfired = f"the program sent no {missing}"
 
 
-def _on_writes(
-    trial: Trial, action: Literal["hold", "refuse", "lose-response"], count: int = 0
-) -> Sequence[Fault | SinkFault]:
+def _on_writes(trial: Trial, action: Action, count: int = 0) -> Sequence[Fault | SinkFault]:
     """Add a fault for each output topic, or for the sinks. A `count` of 0 is no limit."""
     if not trial.aim.sinks:
-        error = _REFUSAL if action == "refuse" else ""
+        error = REFUSAL if action == "refuse" else ""
         topics = [trial.aim.lone_topic] if trial.aim.lone_topic else sorted(trial.profile.outputs)
         return [trial.add_fault(action, "Produce", topic=topic, count=count, error=error) for topic in topics]
     uses = [trial.profile.sinks[each] for each in trial.aim.sinks]
@@ -97,36 +91,36 @@ def _fired(faults: Sequence[Fault | SinkFault]) -> bool:
 async def _with_work_in_hand(trial: Trial, *, is_buffered: bool = False) -> Sequence[Fault | SinkFault]:
     """Let the program fetch records, and hold its writes. Return at the first, or while a few records are buffered."""
     held = _on_writes(trial, "hold")
-    await trial.feed(_FEW / len(trial.stage.records) if is_buffered else _PART)
+    await trial.feed(_FEW / trial.size if is_buffered else _PART)
 
     def has_work() -> bool:
         return _fired(held) or trial.has_fetched_all
 
     if is_buffered:
         # Some clients fetch again only after their work, so a fetch need not show.
-        await trial.until(has_work, _PATIENCE_S)
+        await trial.until(has_work, PATIENCE_S)
     elif not await trial.until(has_work, trial.timeout_s / 2, restarts=True):
         trial.unfired = "the program took no records"
-    await trial.until(lambda: _fired(held), _PATIENCE_S if held and not is_buffered else _LEAD_S)
+    await trial.until(lambda: _fired(held), PATIENCE_S if held and not is_buffered else _LEAD_S)
     if held and not is_buffered and not _fired(held):
         trial.gaps.append("the fault during a write, as the program sent none in time")
     return held
 
 
-async def _crash(trial: Trial) -> None:
-    await asyncio.sleep(_REACTION_S)
+async def crash(trial: Trial) -> None:
+    await asyncio.sleep(REACTION_S)
     await trial.kill()
 
 
 async def _writes_held(trial: Trial) -> None:
     await trial.start()
     held = _on_writes(trial, "hold")
-    await _feed_until_fired(trial, lambda: _fired(held), "write")
+    await feed_until_fired(trial, lambda: _fired(held), "write")
     # The first commit may cover only records that the program filters out.
     hold_s = trial.stage.plan.hold_ms / 1000
     if not await trial.until(lambda: trial.has_offered(_PART / 2), hold_s) and trial.is_running:
         trial.gaps.append(f"a wait of more than {hold_s:g} s, as the program was still waiting -> raise --hold")
-    await _crash(trial)
+    await crash(trial)
 
 
 async def _one_write_held(trial: Trial) -> None:
@@ -135,13 +129,14 @@ async def _one_write_held(trial: Trial) -> None:
         await _single_topics_held(trial)
         return
     held = _on_writes(trial, "hold", count=1)
-    await _feed_until_fired(trial, lambda: _fired(held), "write")
+    # Among the last inputs, only the witness is known to have a successor.
+    await feed_until_fired(trial, lambda: _fired(held), "write", 0 if trial.aim.witness else _PART)
     # A few records at a time, so that their outputs reach other brokers and overtake the held write.
     for _ in range(_FEW):
         await trial.feed(_PART / _FEW)
         await asyncio.sleep(_LEAD_S)
-    if await trial.until(lambda: trial.has_offered(0), trial.profile.pause_s + _REACTION_S):
-        await _crash(trial)
+    if await trial.until(lambda: trial.has_offered(0), trial.profile.pause_s + REACTION_S):
+        await crash(trial)
 
 
 async def _single_topics_held(trial: Trial) -> None:
@@ -152,27 +147,27 @@ async def _single_topics_held(trial: Trial) -> None:
     """
     aim = trial.aim
     pause_s = trial.profile.pause_s
-    commit_s = max(pause_s, _COMMIT_INTERVAL_S) + _REACTION_S if pause_s > _PATIENCE_S else pause_s + _QUIET_S
+    commit_s = trial.commit_s + (REACTION_S if pause_s > PATIENCE_S else _QUIET_S)
     # A program with periodic commits has time for only one attempt.
-    for position in aim.inputs[: 1 if pause_s > _PATIENCE_S else None] or (0,):
+    for position in aim.inputs[: 1 if pause_s > PATIENCE_S else None] or (0,):
         await _feed_up_to(trial, position)
         if aim.dead_letters:
             _on_writes(trial, "refuse")
         held = [trial.add_fault("hold", "Produce", topic=topic) for topic in aim.single_topics]
         has_fired = partial(_fired, held)
         await trial.feed(0)
-        write_s = _refusal_s(trial) if aim.dead_letters else _PATIENCE_S
+        write_s = _refusal_s(trial) if aim.dead_letters else PATIENCE_S
         if not (aim.inputs and await trial.until(has_fired, pause_s + trial.profile.linger_s + write_s)):
             if aim.lone_topic:
                 # The inputs of the topic are unknown, or the program waits for a full batch.
-                await _feed_until_fired(trial, has_fired, "write")
+                await feed_until_fired(trial, has_fired, "write")
                 await trial.until(lambda: trial.has_offered_all, commit_s)
-                await _crash(trial)
+                await crash(trial)
             return
         if await trial.until(lambda: trial.has_offered_all, commit_s):
             topics = ", ".join(each.topic for each in held if each.fired)
             trial.evidence.note(Habit.UNAWAITED_WRITE, f"an input was done while its write to {topics} had no response")
-            await _crash(trial)
+            await crash(trial)
             return
         trial.clear_faults()
         trial.mark_active()
@@ -182,52 +177,45 @@ async def _feed_up_to(trial: Trial, position: int) -> None:
     """Let the program work through the inputs before `position`. Its outputs may depend on their order."""
     await trial.start()
     if position > trial.fed_count:
-        await trial.feed((position - trial.fed_count) / len(trial.stage.records))
+        await trial.feed((position - trial.fed_count) / trial.size)
     if trial.fed_count:
         await trial.until(
             lambda: trial.has_offered_all or (trial.has_fetched_all and trial.idle_s > _QUIET_S),
-            trial.profile.pause_s + 5 * _PATIENCE_S,
+            trial.profile.pause_s + 5 * PATIENCE_S,
         )
 
 
 def _refusal_s(trial: Trial) -> float:
     """Programs retry a failed call to a sink themselves, and often give up after a few seconds."""
-    return trial.stage.plan.hold_ms / 2000 if trial.aim.sinks else _PATIENCE_S
+    return trial.stage.plan.hold_ms / 2000 if trial.aim.sinks else PATIENCE_S
 
 
 async def _writes_refused(trial: Trial) -> None:
     await trial.start()
     aim = trial.aim
     for topic in aim.dead_letters:
-        trial.add_fault("refuse", "Produce", topic=topic, error=_REFUSAL)
+        trial.add_fault("refuse", "Produce", topic=topic, error=REFUSAL)
     if aim.sinks:
         use = trial.profile.sinks[aim.sinks[0]]
-        if aim.with_errors and not aim.dead_letters and (single := use.single_error(len(trial.stage.records))):
+        if aim.is_inside_a_batch and (single := use.single_error(len(trial.stage.records))):
             await _fail_inside_a_batch(trial, single)
+            return
         steps = use.errors() if aim.with_errors else use.cuts()
         await _fail_in_turn(trial, steps[-1:] if aim.dead_letters else steps)
         return
     refused = _on_writes(trial, "refuse")
-    await _feed_until_fired(trial, lambda: _fired(refused), "write")
+    await feed_until_fired(trial, lambda: _fired(refused), "write")
     # A commit may precede a write that the program does not await, or one that only some inputs cause.
     await trial.until(lambda: not aim.single_topics and trial.has_offered(0), _refusal_s(trial))
 
 
 async def _fail_inside_a_batch(trial: Trial, step: Step) -> None:
     """Fail one write after others. Its rollback also undoes those, and later successes can hide its error."""
-    wait_s = trial.profile.pause_s + trial.profile.linger_s + _PATIENCE_S
+    wait_s = trial.profile.pause_s + trial.profile.linger_s + PATIENCE_S
     trial.add_sink_fault(step.fault)
-    await trial.feed(max(_PART / 2, _FEW / len(trial.stage.records)))
+    await trial.feed(max(_PART / 2, _FEW / trial.size))
     await trial.until(lambda: trial.is_done_with_input or trial.idle_s > wait_s, trial.timeout_s / 2)
-    trial.clear_faults(step.fault)
-    if not step.fault.fired:
-        _note_missed(trial, [step])
-    elif _is_still_trying(trial):
-        # A program that has stopped its work would meet no further error.
-        await trial.stop()
-    if not trial.is_running:
-        await trial.start()
-        await trial.until(lambda: trial.is_done_with_input, wait_s)
+    _note_missed(trial, [step])
 
 
 def _note_missed(trial: Trial, steps: Sequence[Step]) -> None:
@@ -245,10 +233,10 @@ async def _fail_in_turn(trial: Trial, steps: Sequence[Step]) -> None:
     earlier_count = trial.fed_count
     trial.add_sink_fault(first)
     # With a single record in work, all attempts are for that record.
-    await _feed_until_fired(trial, lambda: first.fired, "write", 0 if trial.aim.with_errors else _PART)
+    await feed_until_fired(trial, lambda: first.fired, "write", 0 if trial.aim.with_errors else _PART)
     if trial.unfired:
         return
-    share = min(_PART, max(_FEW, trial.fed_count - earlier_count) / len(trial.stage.records))
+    share = min(_PART, max(_FEW, trial.fed_count - earlier_count) / trial.size)
     began = time.monotonic()
     brief_s = trial.stage.plan.hold_ms / 1000 * _BRIEF
     cut_short = []
@@ -284,7 +272,7 @@ async def _hit_next_attempt(trial: Trial, fault: SinkFault, share: float) -> boo
     """Add a fault, and wait until it fires. Return whether that has needed new input, as the earlier work is over."""
     trial.add_sink_fault(fault)
     is_over = trial.is_done_with_input
-    if not is_over and await trial.until(lambda: fault.fired, _QUIET_S + _REACTION_S):
+    if not is_over and await trial.until(lambda: fault.fired, _QUIET_S + REACTION_S):
         return False
     is_over |= trial.is_done_with_input
     # The earlier fault may end the program only now.
@@ -296,7 +284,7 @@ async def _hit_next_attempt(trial: Trial, fault: SinkFault, share: float) -> boo
             trial.add_sink_fault(fault)
             is_over = True
         await trial.feed(share)
-        wait_s = trial.profile.pause_s + trial.profile.linger_s + _PATIENCE_S
+        wait_s = trial.profile.pause_s + trial.profile.linger_s + PATIENCE_S
         if await trial.until(lambda: fault.fired, wait_s) or trial.is_running:
             break
     return is_over
@@ -324,7 +312,7 @@ async def _ack_lost(trial: Trial) -> None:
     def has_no_responses() -> bool:
         return not trial.aim.sinks and trial.traffic.acks == 0
 
-    await _feed_until_fired(trial, lambda: _fired(lost) or has_no_responses(), "write")
+    await feed_until_fired(trial, lambda: _fired(lost) or has_no_responses(), "write")
     if has_no_responses() and not _fired(lost):
         trial.unfired = "with acks=0 there is no response to lose"
 
@@ -333,8 +321,8 @@ async def _commits_held(trial: Trial) -> None:
     await trial.start()
     api = "OffsetCommit" if "OffsetCommit" in trial.profile.apis else "TxnOffsetCommit"
     held = trial.add_fault("hold", api)
-    await _feed_until_fired(trial, lambda: held.fired, api)
-    await _crash(trial)
+    await feed_until_fired(trial, lambda: held.fired, api)
+    await crash(trial)
 
 
 async def _crash_at_commit(trial: Trial) -> None:
@@ -343,9 +331,9 @@ async def _crash_at_commit(trial: Trial) -> None:
     pause_s = trial.profile.pause_s
     if not is_sink:
         await _crash_at_next_commit(trial, _PART)
-    elif pause_s > _PATIENCE_S:
+    elif pause_s > PATIENCE_S:
         for awaits_row in (False, True):
-            await _crash_at_commit_during_work(trial, _PART, max(pause_s, _COMMIT_INTERVAL_S), awaits_row=awaits_row)
+            await _crash_at_commit_during_work(trial, _PART, max(pause_s, COMMIT_INTERVAL_S), awaits_row=awaits_row)
     else:
         await _crash_at_commit_during_work(trial, _PART / 2, max(pause_s, 1), awaits_row=True)
         for _ in range(_SINK_CRASHES - 1):
@@ -356,7 +344,7 @@ async def _crash_at_commit(trial: Trial) -> None:
 async def _crash_at_next_commit(trial: Trial, share: float) -> None:
     await trial.start()
     trial.kills_at_commit = True
-    await _feed_until_fired(trial, lambda: not trial.kills_at_commit, "commit", share)
+    await feed_until_fired(trial, lambda: not trial.kills_at_commit, "commit", share)
     trial.kills_at_commit = False
     await trial.kill()
 
@@ -376,16 +364,16 @@ async def _crash_at_commit_during_work(trial: Trial, share: float, interval_s: f
     trial.kills_at_commit = True
     await trial.feed(share)
     if awaits_row:
-        deadline = time.monotonic() + interval_s + _PATIENCE_S
+        deadline = time.monotonic() + interval_s + PATIENCE_S
         while trial.kills_at_commit and outcome.row_count <= row_count and time.monotonic() < deadline:
             await outcome.check()
     else:
         await asyncio.sleep(_LEAD_S)
     if trial.kills_at_commit:
         trial.signal(signal.SIGSTOP)
-        await trial.until(lambda: not trial.kills_at_commit, interval_s + _REACTION_S)
+        await trial.until(lambda: not trial.kills_at_commit, interval_s + REACTION_S)
         trial.signal(signal.SIGCONT)
-    if not await trial.until(lambda: not trial.kills_at_commit, 2 * interval_s + _PATIENCE_S):
+    if not await trial.until(lambda: not trial.kills_at_commit, 2 * interval_s + PATIENCE_S):
         # The program commits only larger batches.
         await _crash_at_next_commit(trial, share)
     trial.kills_at_commit = False
@@ -395,14 +383,14 @@ async def _crash_at_commit_during_work(trial: Trial, share: float, interval_s: f
 async def _transaction_held(trial: Trial) -> None:
     await trial.start()
     held = trial.add_fault("hold", "EndTxn")
-    await _feed_until_fired(trial, lambda: held.fired, "EndTxn")
-    await _crash(trial)
+    await feed_until_fired(trial, lambda: held.fired, "EndTxn")
+    await crash(trial)
 
 
 async def _transaction_ack_lost(trial: Trial) -> None:
     await trial.start()
     lost = trial.add_fault("lose-response", "EndTxn", count=1)
-    await _feed_until_fired(trial, lambda: lost.fired, "EndTxn")
+    await feed_until_fired(trial, lambda: lost.fired, "EndTxn")
 
 
 async def _sigterm(trial: Trial) -> None:
@@ -411,7 +399,7 @@ async def _sigterm(trial: Trial) -> None:
         await _with_work_in_hand(trial, is_buffered=is_buffered)
         await trial.start()
         trial.signal(signal.SIGTERM)
-        if await trial.until(lambda: not trial.is_running, _PATIENCE_S):
+        if await trial.until(lambda: not trial.is_running, PATIENCE_S):
             await trial.kill()
         trial.clear_faults()
         await trial.await_exit()
@@ -421,12 +409,12 @@ async def _rebalance(trial: Trial) -> None:
     await trial.start()
     # The program learns of the rebalance from this heartbeat, when it has work in hand.
     heartbeats = [trial.add_fault("hold", api) for api in _HEARTBEATS]
-    await trial.until(lambda: _fired(heartbeats), 2 * _PATIENCE_S)
+    await trial.until(lambda: _fired(heartbeats), 2 * PATIENCE_S)
     async with _second_member(trial) as visit:
         held = await _with_work_in_hand(trial, is_buffered=True)
         trial.clear_faults(*heartbeats)
-        if held and await trial.until(lambda: trial.traffic.commits and visit.done(), _PATIENCE_S):
-            await _crash(trial)
+        if held and await trial.until(lambda: trial.traffic.commits and visit.done(), PATIENCE_S):
+            await crash(trial)
         trial.clear_faults()
         if await _has_rebalanced(trial, visit):
             return
@@ -455,7 +443,7 @@ async def _second_member(trial: Trial) -> AsyncIterator[asyncio.Task[bool]]:
 
 async def _has_rebalanced(trial: Trial, visit: asyncio.Task[bool]) -> bool:
     deadline = time.monotonic() + trial.timeout_s / 2
-    while not await trial.until(visit.done, _REACTION_S) and trial.is_running and time.monotonic() < deadline:
+    while not await trial.until(visit.done, REACTION_S) and trial.is_running and time.monotonic() < deadline:
         await trial.feed(0)
     return visit.done() and visit.result()
 
@@ -469,7 +457,7 @@ async def _evicted(trial: Trial) -> None:
         trial.unfired = "the group had no member"
     trial.traffic.lines.append("-- evicted from the group")
     trial.clear_faults()
-    await trial.until(lambda: trial.traffic.current_start.join is not join, 5 * _PATIENCE_S)
+    await trial.until(lambda: trial.traffic.current_start.join is not join, 5 * PATIENCE_S)
 
 
 async def _frozen(trial: Trial) -> None:
@@ -494,13 +482,13 @@ async def _frozen(trial: Trial) -> None:
         trial.unfired = "the second instance has not joined the group -> let BLUMFELD_INSTANCE choose its ports"
         return
     await trial.feed(_PART)
-    await trial.until(lambda: trial.has_offered(1.9 * _PART), trial.profile.pause_s + 5 * _PATIENCE_S)
+    await trial.until(lambda: trial.has_offered(1.9 * _PART), trial.profile.pause_s + 5 * PATIENCE_S)
     second_join = trial.traffic.current_start.join
     trial.clear_faults()
     trial.signal(signal.SIGCONT)
-    await trial.until(lambda: has_joined(second_join), 5 * _PATIENCE_S)
+    await trial.until(lambda: has_joined(second_join), 5 * PATIENCE_S)
     second.send(signal.SIGTERM)
-    await trial.until(lambda: not second.is_running, 5 * _PATIENCE_S)
+    await trial.until(lambda: not second.is_running, 5 * PATIENCE_S)
     await trial.stop()
     if any(files for *_, files in os.walk(trial.stage.second_state_directory)):
         trial.loss_excuse = "the files of the second instance may hold them -> pass --skip frozen"
@@ -536,9 +524,9 @@ async def _leader_killed(trial: Trial) -> None:
     # The leader takes the held writes, but no follower copies them.
     node_faults.cut_off(node)
     try:
-        await asyncio.sleep(_REACTION_S)
+        await asyncio.sleep(REACTION_S)
         trial.clear_faults()
-        await asyncio.sleep(_REACTION_S)
+        await asyncio.sleep(REACTION_S)
         await asyncio.to_thread(node_faults.kill, node)
     finally:
         node_faults.rejoin(node)
@@ -625,10 +613,30 @@ def aims_of(scenario: Scenario, profile: Profile, plan: Plan, reference: Referen
     topics = sorted(profile.outputs, key=lambda topic: (sizes[topic], topic))[:_LONE_TOPICS_MAX]
     lone = [Aim(lone_topic=topic, inputs=_inputs_for(topic, routes)) for topic in topics]
     if scenario.inject is _writes_refused:
-        return [*dict.fromkeys((*failing, *aims)), *with_letters, *(lone if len(lone) > 1 else ())]
+        size = len(profile.witness.records) if profile.witness else reference.input_count
+        in_batches = [
+            each._replace(is_inside_a_batch=True)
+            for each in failing
+            if each.with_errors and profile.sinks[each.sinks[0]].single_error(size)
+        ]
+        # The table of faults has the topics of the witness.
+        own = {each.kind for each in profile.witness.writes if not each.sink} if profile.witness else ()
+        others = [each for each in lone if len(lone) > 1 and each.lone_topic not in own]
+        return [*dict.fromkeys((*failing, *in_batches, *aims)), *with_letters, *others]
     is_rare = any(each.inputs and 2 * sizes[each.lone_topic] <= reference.input_count for each in lone)
     holds_alone = Aim() in aims and (len(lone) > 1 or is_rare)
     return [*aims, *with_letters, *(lone if holds_alone else ())]
+
+
+def starting_points(scenario: Scenario, aim: Aim | None, profile: Profile, plan: Plan) -> list[Witness | None]:
+    """Return where the faults for an aim begin, each in a trial of its own. None is the first input."""
+    witness = profile.witness
+    if not (witness and witness.lead_count and plan.can_overwrite) or (aim and aim.lone_topic):
+        return [None]
+    # These faults make a write late, which does harm only at an input that a later one overwrites.
+    if scenario.inject in (_one_write_held, _frozen):
+        return [witness, None]
+    return [None if scenario.inject is _ack_lost else witness]
 
 
 def _routes(reference: Reference) -> dict[int, set[str]]:

@@ -12,6 +12,7 @@ from testkit.local.cluster import HOST
 from testkit.proxy.sink_relay import SinkFault
 from testkit.proxy.sink_requests import HTTP, POSTGRESQL, Effect, Request
 
+COMMIT: Final = "COMMIT"
 _ADDRESS: Final = re.compile(
     r"(?P<before>(?:jdbc:)?(?P<scheme>[a-z][a-z0-9]*)[\w+.-]*://(?:[^/?#]*@)?)?"
     r"(?P<host>\[[0-9a-fA-F:.]+\]|[\w.-]+)(?::(?P<port>[0-9]{1,5}))?(?P<after>[/?#;].*)?",
@@ -84,10 +85,14 @@ class SinkUse:
     protocol: str = ""
     effects: set[Effect] = field(default_factory=set)
     targets: Counter[str] = field(default_factory=Counter)
+    #: The targets, and also the commits and deletions.
+    kinds: Counter[str] = field(default_factory=Counter)
 
     def observe(self, request: Request) -> None:
         self.protocol = request.protocol or self.protocol
         self.effects.add(request.effect)
+        if request.is_write:
+            self.kinds[kind_of(request)] += 1
         if request.target:
             self.targets[request.target] += 1
 
@@ -100,16 +105,19 @@ class SinkUse:
         return self.protocol in _ERRORS
 
     @property
+    def lasting_error(self) -> str:
+        """Empty if the sink can get no error responses."""
+        return _ERRORS[self.protocol][-1] if self.can_get_errors else ""
+
+    @property
     def _repeated_targets(self) -> list[str]:
         """The most used come first. A path that occurs once may have an id in it."""
         return [name for name, times in self.targets.most_common() if times > 1]
 
     @property
-    def targets_without_lone_error(self) -> list[str]:
-        """The targets that fail only together with others."""
-        repeated = self._repeated_targets
-        lone = repeated[: _LONE_TARGETS_MAX if len(repeated) > 1 else 0]
-        return [name for name in self.targets if name not in lone] if len(self.targets) > 1 else []
+    def usual_kinds(self) -> list[str]:
+        """The most used kinds of writes. A path that each of the two runs has only once may have an id in it."""
+        return [name for name, times in self.kinds.most_common(_LONE_TARGETS_MAX) if times > 2]
 
     def is_work(self, request: Request) -> bool:
         """Return whether a fault should hit this request: a write, or else a read, or else anything."""
@@ -150,7 +158,7 @@ class SinkUse:
         target, times = max(self.targets.items(), key=lambda each: each[1], default=("", 0))
         if times < input_count:
             return None
-        error = _ERRORS[self.protocol][-1]
+        error = self.lasting_error
         numbers = itertools.count(1)
         fault = SinkFault("error", 1, lambda each: each.target == target and next(numbers) == 3, self.variable, error)
         return Step(f"{error_name(error)} between writes that succeed", fault)
@@ -158,6 +166,13 @@ class SinkUse:
     def _spares_others(self, target: str, request: Request) -> bool:
         """Select the writes to `target`, and to places where the program may park a record after the error."""
         return bool(request.target) and (request.target == target or request.target not in self.targets)
+
+
+def kind_of(request: Request) -> str:
+    """Return what a write has in common with its repetitions, or "" for another request."""
+    if request.effect is Effect.WRITE:
+        return request.target or ("DELETE" if request.protocol else "a write")
+    return COMMIT if request.is_write else ""
 
 
 def error_name(error: str) -> str:

@@ -37,7 +37,7 @@ DRIVE: Final = "--drive"
 #: Numbers of this length are in no record by chance.
 _DRIVEN_IDS: Final = range(7_000_001, 7_000_051)
 _FORMATS: Final = {".csv": "csv", ".json": "json-values"}
-_RECORDS_MIN: Final = 12
+RECORDS_MIN: Final = 12
 _RECORDS_MAX: Final = 10_000
 _TAIL_BYTES: Final = 2000
 _TAIL_LINES: Final = 8
@@ -121,8 +121,8 @@ class Stage:
             if (await self.run([*produce, "--format", style, *self.plan.input_options]))[0]:
                 raise BadInput(f"{file} cannot be loaded: {' '.join(self.log_tail()[-2:])}")
             ends = await self.admin.end_offsets(topic)
-            if not _RECORDS_MIN <= (size := sum(ends.values())) <= _RECORDS_MAX:
-                raise BadInput(f"an input needs {_RECORDS_MIN} to {_RECORDS_MAX:,} records, and {file} has {size:,}")
+            if not RECORDS_MIN <= (size := sum(ends.values())) <= _RECORDS_MAX:
+                raise BadInput(f"an input needs {RECORDS_MIN} to {_RECORDS_MAX:,} records, and {file} has {size:,}")
             records = await self.read([topic])
             for at, each in enumerate(records):
                 partition = at % len(ends) if each.key is None else partition_for_key(each.key, len(ends))

@@ -55,25 +55,15 @@ def changed_fields(expected: Sequence[Output], found: Sequence[Output]) -> dict[
     return changed
 
 
-def peaks(records: Sequence[Output], names: Collection[str]) -> list[Output]:
-    """Return the records after which a total of their key falls, as at the end of a window."""
-    found = []
-    last: dict[tuple[str, bytes | None], _Totals] = {}
+def can_fall(records: Sequence[Output], names: Collection[str]) -> bool:
+    """Return whether any total is lower than the one before it."""
+    last: _Totals = {}
     for record in records:
-        old, new = last.get(record[:2], {}), _totals([record], names)
-        found += [before for key, (number, before) in old.items() if key in new and new[key][0] < number][:1]
-        last[record[:2]] = new
-    return found
-
-
-def among(records: Sequence[Output], others: Sequence[Output], left_out: Collection[str]) -> list[Output]:
-    """Return the records that equal one of the `others` in all fields but those `left_out`."""
-
-    def content(record: Output) -> frozenset[Any]:
-        return frozenset((key, value) for key, (value, _) in _last_values([record]).items() if key[2] not in left_out)
-
-    known = set(map(content, others)) if records else set()
-    return [each for each in records if content(each) in known]
+        new = _totals([record], names)
+        if any(key in last and number < last[key][0] for key, (number, _) in new.items()):
+            return True
+        last |= new
+    return False
 
 
 def _is_equal(first: float, second: float) -> bool:

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple, TypeVar
 
 from client import ConsumerRecord, Producer
+from client.wording import count
 from cluster.former_names import add_former_names
 from cluster.ids import TopicPartition
 from node.runtime.processes import describe_exit
@@ -20,9 +21,10 @@ from testkit.verdict.causes import Evidence, Habit
 from testkit.verdict.fields import Output
 from testkit.verdict.findings import NotStarted, Undecided
 from testkit.verdict.program import Program
-from testkit.verdict.sinks import SinkUse
-from testkit.verdict.stage import INTERNAL_TOPIC, POLL_S, Stage
+from testkit.verdict.sinks import SinkUse, kind_of
+from testkit.verdict.stage import INTERNAL_TOPIC, POLL_S, RECORDS_MIN, Stage
 from testkit.verdict.traffic import ProgramStart, Traffic, commits_nothing
+from testkit.verdict.witness import Witness, Write
 from tools.test_support.topics import checked
 from tools.test_support.waiting import wait_until
 
@@ -34,6 +36,11 @@ _HUNG_STARTS_MAX: Final = 2
 _HUNG_START_S: Final = 10.0
 #: What Kubernetes allows between SIGTERM and SIGKILL.
 _GRACE_S: Final = 30.0
+#: The time that a program gets to act on a response.
+REACTION_S: Final = 0.3
+PATIENCE_S: Final = 2.0
+#: The time between automatic commits in most libraries.
+COMMIT_INTERVAL_S: Final = 5.0
 
 TrialT = TypeVar("TrialT", bound="Trial")
 
@@ -51,6 +58,12 @@ class Aim(NamedTuple):
     inputs: tuple[int, ...] = ()
     #: The sink responds with errors, instead of cutting the connection.
     with_errors: bool = False
+    #: Only one write fails, between others that succeed.
+    is_inside_a_batch: bool = False
+    #: The input at which the faults begin, if not the first.
+    witness: Witness | None = None
+    #: The only write to hit, if any.
+    write: Write | None = None
 
     @property
     def single_topics(self) -> tuple[str, ...]:
@@ -60,6 +73,8 @@ class Aim(NamedTuple):
     @property
     def place(self) -> str:
         """Where the fault hits, for the report. It is empty for the output topics."""
+        if self.write:
+            return f"only {self.write.name}" + (f", for {self.witness.name}" if self.witness else "")
         if self.lone_topic:
             return f"only in {self.lone_topic}"
         letters = f"also in {', '.join(self.dead_letters)}" if self.dead_letters else ""
@@ -91,6 +106,8 @@ class Profile:
     has_lost: bool = False
     #: The sinks that it uses for its work, by their variables.
     sinks: dict[str, SinkUse] = field(default_factory=dict)
+    #: The input whose loss the judge has noticed in a control run. Without one, no scenario passes.
+    witness: Witness | None = None
 
     @property
     def writes_somewhere(self) -> bool:
@@ -116,6 +133,15 @@ class Trial:
         #: For each input partition, the offset after the last record that was fed.
         self.ends: dict[TopicPartition, int] = {}
         self.unfed = list(stage.records)
+        #: The number of inputs to which a share refers: those that can get faults.
+        self.size = len(stage.records)
+        #: The writes to sinks and compared topics, each with the action of its fault, or "".
+        self.writes: list[tuple[Write, str]] = []
+        #: Whether the fault has fired while only the witness was in work, and whether a write of it then never came.
+        self.has_hit_witness = False
+        self.has_left_out_a_write = False
+        #: The requests up to the end of the faults.
+        self.story: list[str] = []
         #: Which fault did not happen, if any.
         self.unfired = ""
         #: What this trial has not tested, although its fault has happened.
@@ -132,6 +158,11 @@ class Trial:
         self._producer = producer
         #: The partition and the offset of each input that was fed.
         self._places: list[tuple[TopicPartition, int]] = []
+        #: The position in the user's order of each input, in the order of feeding.
+        self._positions: Sequence[int] = range(len(stage.records))
+        #: The number of the inputs before the witness, and their `ends`.
+        self._lead_count = 0
+        self._lead_ends: dict[TopicPartition, int] = {}
         #: The numbers of starts and of fed inputs when the faults ended.
         self._counts_at_recovery = (0, 0)
         self._program: Program | None = None
@@ -151,6 +182,8 @@ class Trial:
             self.evidence.on_request(call, action)
         if self.traffic.writes > writes:
             self.evidence.on_write(action)
+            topics = sorted(call.topics & self.profile.outputs)
+            self.writes += [(Write("", each), action if fault and fault.topic == each else "") for each in topics]
         if self.traffic.commits > commits:
             self.evidence.on_commit(is_write_held=self.is_write_held)
             if self.kills_at_commit:
@@ -165,6 +198,9 @@ class Trial:
         sinks = self.profile.sinks
         if self.is_reference and self.fed_count:
             sinks.setdefault(sink, SinkUse(sink)).observe(request)
+        if request.is_write and sink in sinks:
+            write = Write(sink, kind_of(request), is_pending=not sinks[sink].is_last_step(request))
+            self.writes.append((write, fault.action if fault else ""))
         if fault:
             self.evidence.on_write(fault.action)
             self.traffic.observe_sink(sink, request, fault)
@@ -178,13 +214,15 @@ class Trial:
 
     def end_faults(self) -> None:
         """Remove all faults, so that the program can recover."""
+        self.story = self.traffic.story()
         self.clear_faults()
-        self.evidence.has_committed_during_faults = bool(self.traffic.commits or self.traffic.offered)
+        self.evidence.has_committed_during_faults = bool(self.traffic.commits or self._offered_count)
         self._counts_at_recovery = len(self.traffic.starts), self.fed_count
 
     def was_delivered_again(self, position: int) -> bool:
         """Return whether a start after the faults has read an input that was fed during them."""
         start_count, fed_count = self._counts_at_recovery
+        position = self._positions.index(position) if position in self._positions else fed_count
         # Before its first start, the program has seen no input.
         if position >= min(fed_count, len(self._places)) or start_count < 2:
             return False
@@ -204,8 +242,22 @@ class Trial:
 
     def has_offered(self, share: float) -> bool:
         """Return whether the program has tried to commit this share of the input."""
-        offered = sum(self.traffic.offered.get(key, 0) for key in self.ends)
-        return self.traffic.commits > 0 and offered >= share * len(self.stage.records)
+        return self.traffic.commits > 0 and self._offered_count >= share * self.size
+
+    @property
+    def _offered_count(self) -> int:
+        return sum(max(0, self.traffic.offered.get(key, 0) - self._lead_ends.get(key, 0)) for key in self.ends)
+
+    @property
+    def commit_s(self) -> float:
+        """The time within which the program commits an input that it takes as done."""
+        pause_s = self.profile.pause_s
+        return max(pause_s, COMMIT_INTERVAL_S) if pause_s > PATIENCE_S else pause_s
+
+    @property
+    def work_s(self) -> float:
+        """A program that shows no work for this time has none in hand, or waits for more input."""
+        return self.commit_s + 2 * self.profile.linger_s + PATIENCE_S
 
     @property
     def fed_count(self) -> int:
@@ -215,7 +267,7 @@ class Trial:
     def has_offered_all(self) -> bool:
         """Whether the program has tried to commit all that was fed."""
         # Half a record less, against rounding.
-        return self.has_offered((self.fed_count - 0.5) / len(self.stage.records))
+        return self.has_offered((self.fed_count - self._lead_count - 0.5) / self.size)
 
     @property
     def is_done_with_input(self) -> bool:
@@ -384,8 +436,30 @@ class Trial:
 
     # Input and faults.
 
+    async def advance_to(self, witness: Witness, *, starts: bool = True) -> None:
+        """Feed the inputs before the witness, and with `starts` let the program finish them."""
+        self.unfed, self._positions = list(witness.records), witness.positions
+        if not witness.lead_count:
+            return
+        if starts:
+            await self.start()
+        await self.feed(witness.lead_count / self.size)
+        if starts:
+            await self.await_work()
+        self._lead_count, self._lead_ends = witness.lead_count, dict(self.ends)
+        self.size = max(len(self.unfed), RECORDS_MIN)
+        self.traffic.commits = 0
+        self.traffic.lines[:] = [f"-- {count(witness.lead_count, 'input')} without faults"]
+
+    async def await_work(self) -> None:
+        """Let the program write and commit what was fed, as far as it does so without further input."""
+        await self.until(lambda: self.is_done_with_input or self.idle_s > self.work_s, self.timeout_s, restarts=True)
+        if self.profile.needs_stop and not self.is_done_with_input:
+            await self.stop()
+        await self.until(lambda: False, 2 * self.profile.linger_s + 5 * POLL_S)
+
     def next_records(self, share: float) -> list[ConsumerRecord]:
-        return self.unfed[: max(1, round(len(self.stage.records) * share))]
+        return self.unfed[: max(1, round(self.size * share))]
 
     async def feed(self, share: float = 1.0) -> None:
         """Write this share of the input, and at least one record while there is any."""

@@ -126,7 +126,7 @@ class Model(Trial):
 @pytest.mark.parametrize("routes", ["a a a a a a a d a a a a", "a a a a"], ids=["for bad input", "after a failure"])
 @pytest.mark.parametrize(("awaited", "is_killed"), [("a", True), ("ad", False)])
 def test_a_commit_before_the_response_to_a_dead_letter_ends_in_a_crash(monkeypatch, routes, awaited, is_killed):
-    monkeypatch.setattr(scenarios, "_REACTION_S", 0)
+    monkeypatch.setattr(scenarios, "REACTION_S", 0)
     monkeypatch.setattr(scenarios, "_LEAD_S", 0)
     trial = Model(routes, awaited)
     trial.aim = next(each for each in aims("one-write-held", routes, "d") if each.place.endswith("in d"))

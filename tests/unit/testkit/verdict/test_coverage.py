@@ -44,8 +44,5 @@ def test_the_faults_that_a_sink_cannot_get_are_named():
 
 def test_an_output_that_no_fault_has_hit_is_named():
     topics = {"outputs": ("bills", "mails"), "dead_letters": {"failed": ""}}
-    assert lines((), **topics)[1:3] == [
-        "whether the program checks its writes to bills, as no fault has hit only those",
-        "any write to failed, mails under a fault -> add an input that goes there",
-    ]
+    assert lines((), **topics)[1] == "any write to failed, mails under a fault -> add an input that goes there"
     assert lines(("bills", "mails", "failed"), **topics) == lines()

@@ -1,6 +1,7 @@
 """Verdicts follow from the records alone, and doubt gives undecided."""
 
 import json
+from dataclasses import replace
 from xml.etree import ElementTree
 
 import pytest
@@ -201,15 +202,14 @@ def test_no_field_beside_a_total_is_left_out_silently(changed, id_fields):
     assert (ignoring.left_out, compare(ignoring, bills([7], sum="49 EUR")).verdict) == (("at", "sum"), "right")
 
 
-@pytest.mark.parametrize("id_fields", [[], ["count"]])
-def test_the_last_window_of_a_key_hides_no_loss_in_an_earlier_one(id_fields):
-    def run(at, *monday):
-        counts = [*(("mon", n) for n in monday), ("tue", 1), ("tue", 2), ("tue", 3)]
-        return [Output("t", b"k", json.dumps({"day": day, "count": n, "at": at}).encode()) for day, n in counts]
-
-    reference = make_reference(run("a", 1, 2, 3), run("b", 2, 3), 6, id_fields, totals=True)
-    assert compare(reference, run("c", 1, 1, 3)).verdict == "right"
-    assert compare(reference, run("c", 1, 2))[::2] == ("undecided", run("a", 3)[:1])
+def test_a_superseded_row_shows_a_loss_and_only_its_own_dead_letter_excuses_it():
+    ids = [f"order-{n}" for n in ALL]
+    old, new = (bills(ids, "--check", status=each) for each in ("paid", "shipped"))
+    reference = replace(make_reference(new, new, 20), superseded=old)
+    assert compare(reference, old[:1] + new[1:])[::2] == ("lost", new[:1])
+    assert compare(reference, old[:1] + new[1:] + bills(ids[:1], "failed")).verdict == "right"
+    assert compare(reference, old[:2] + new[2:] + bills(ids[:1], "failed")).verdict == "lost"
+    assert compare(reference, old[:2] + new[1:] + bills(ids[:1], "failed")).verdict == "undecided"
 
 
 def test_a_lost_debit_is_not_taken_for_a_doubled_record():

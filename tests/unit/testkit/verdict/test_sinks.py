@@ -101,12 +101,6 @@ def test_different_writes_to_one_place_fail_alone(requests):
     assert list(hits(use_of(requests * 2).errors(), requests).values())[-3:] == [[0], [1], [0, 1]]
 
 
-def test_writes_that_never_fail_alone_are_named():
-    use = use_of(sql(*[f"insert into {table}" for table in "abcdef"] * 2))
-    (line,) = untested_at_sinks(SimpleNamespace(sinks=[use]), {"URL": use})
-    assert line.startswith("whether the program checks INSERT e, INSERT f at URL")
-
-
 def test_reads_beside_writes_get_no_errors_and_are_named():
     use = use_of(sql("insert into log", "select store_bill(1)"))
     (line,) = untested_at_sinks(SimpleNamespace(sinks=[use]), {"URL": use})

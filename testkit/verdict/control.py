@@ -1,0 +1,146 @@
+"""Finds witnesses by control runs, which have no faults.
+
+An input is a witness if the judge rejects a run without that input, and accepts a run with it in the same order.
+"""
+
+from collections.abc import AsyncIterator, Sequence
+from dataclasses import replace
+
+from testkit.verdict.driven import DrivenTrial
+from testkit.verdict.fields import CHECK, Output
+from testkit.verdict.findings import Finding, Undecided, Verdict
+from testkit.verdict.judge import compare, difference
+from testkit.verdict.outcome import QUIET_S, Outcome, finish
+from testkit.verdict.reference import Reference, without_changing_fields
+from testkit.verdict.stage import Stage
+from testkit.verdict.trial import Profile, Trial, new_trial, new_trial_of
+from testkit.verdict.witness import Witness, Write, in_place, numbered, proposals
+
+
+class Controls:
+    """The witnesses of one command, each measured when it is first needed.
+
+    Its methods raise KafkaError, TimeoutError and Undecided.
+    """
+
+    def __init__(self, stage: Stage, profile: Profile, reference: Reference) -> None:
+        #: The runs add what they show: superseded rows, and fields that change by themselves.
+        self.reference = reference
+        self._stage = stage
+        self.profile = profile
+        self._found: list[Witness] = []
+        self._tried: list[Witness] = []
+
+    async def find_main(self) -> Witness | None:
+        """Return the witness for all scenarios, if there is one."""
+        stage = self._stage
+        if stage.plan.drive:
+            # The judge requires each accepted id by name, and the reference has shown that a reset removes the ids.
+            async with new_trial_of(DrivenTrial, stage, self.profile) as trial:
+                await trial.start()
+                await trial.until(lambda: False, QUIET_S)
+                self._found.append(in_place(stage.records, 0)._replace(writes=await _writes_of_next_input(trial)))
+            return self._found[0]
+        for proposal in self._proposals():
+            if proposal.has_successor and (witness := await self._measure(proposal)):
+                return witness
+        proposal = await self._search()
+        return await self._measure(proposal) if proposal.has_successor else None
+
+    async def witnesses(self) -> AsyncIterator[Witness]:
+        """Yield the main witness, and then the others."""
+        for each in list(self._found):
+            yield each
+        for proposal in self._proposals():
+            if witness := await self._measure(proposal):
+                yield witness
+
+    def has_witness_for(self, write: Write) -> bool:
+        """Return whether one of the witnesses that are known so far causes this write."""
+        return any(write in each.writes for each in self._found)
+
+    def _proposals(self) -> list[Witness]:
+        plan = self._stage.plan
+        return [] if plan.drive else [*proposals(self._stage.records, self.reference, can_overwrite=plan.can_overwrite)]
+
+    async def _search(self) -> Witness:
+        """Find by bisection how many of the first inputs can be absent unnoticed, and propose the next one."""
+        records = self._stage.records
+        unnoticed, noticed = 0, len(records)
+        while noticed - unnoticed > 1:
+            middle = (unnoticed + noticed) // 2
+            finding, _ = await self._run_without(in_place(records, 0), middle)
+            unnoticed, noticed = (middle, noticed) if self._passes(finding) else (unnoticed, middle)
+        return in_place(records, unnoticed)
+
+    def _passes(self, finding: Finding) -> bool:
+        return finding.passes(exactly_once=self._stage.plan.exactly_once)
+
+    async def _measure(self, proposal: Witness) -> Witness | None:
+        """Return the proposal with its writes, if it is new and proves to be a witness."""
+        if proposal in self._tried:
+            return None
+        self._tried.append(proposal)
+        finding, outputs = await self._run_without(proposal)
+        if self._passes(finding):
+            return None
+        writes: tuple[Write, ...] | None
+        if finding.verdict is Verdict.LOST and not (self._stage.plan.can_overwrite or self.profile.sinks):
+            # The reference is the run with this input, and the missing records are its writes.
+            writes = numbered([Write("", each.topic) for each in finding.records])
+        elif (writes := await self._run_with(proposal, outputs)) is None:
+            return None
+        changes_outputs = self.reference.is_totals or finding.verdict is not Verdict.LOST
+        self._found.append(proposal._replace(writes=writes, changes_outputs=changes_outputs))
+        return self._found[-1]
+
+    async def _run_without(self, proposal: Witness, absent_count: int = 1) -> tuple[Finding, list[Output]]:
+        async with new_trial(self._stage, self.profile) as trial:
+            outcome = Outcome(trial)
+            start, end = proposal.lead_count, proposal.lead_count + absent_count
+            trial.unfed = [*proposal.records[:start], *proposal.records[end:]]
+            await trial.start()
+            await trial.feed()
+            try:
+                await outcome.run_to_the_end()
+                # A check command may read the input topic, which still has a record that a program has lost.
+                trial.unfed = list(proposal.records[start:end])
+                await trial.feed()
+                await outcome.collect()
+            except Undecided as error:
+                # The program or the check command fails without this input, so its loss would be no pass either.
+                return Finding(Verdict.UNDECIDED, str(error)), []
+            return outcome.finding(self.reference), outcome.outputs
+
+    async def _run_with(self, proposal: Witness, without: Sequence[Output]) -> tuple[Write, ...] | None:
+        """Return the writes of the input, or None if its absence is not what the judge has noticed in `without`."""
+        reference = self.reference
+        async with new_trial(self._stage, self.profile) as trial:
+            before = Outcome(trial)
+            await trial.advance_to(proposal)
+            await trial.start()
+            if proposal.lead_count:
+                await before.check()
+            writes = await _writes_of_next_input(trial)
+            finding = await finish(trial, reference)
+        is_in_place = proposal == in_place(self._stage.records, proposal.lead_count)
+        if finding.verdict is Verdict.UNDECIDED and finding.records and is_in_place:
+            reference = without_changing_fields(reference, trial.outputs)
+            if self._passes(compare(reference, without)):
+                return None
+            finding = compare(reference, trial.outputs)
+        if not (finding.is_whole if is_in_place else finding.verdict is Verdict.RIGHT):
+            return None
+        changed = [each for each in difference(reference, without).unknown if each.topic == CHECK]
+        # Where many rows change, the cause may be a serial number, which a harmless fault changes too.
+        superseded = (*reference.superseded, *before.outputs, *(changed if len(changed) == 1 else ()))
+        self.reference = replace(reference, superseded=superseded)
+        return writes
+
+
+async def _writes_of_next_input(trial: Trial) -> tuple[Write, ...]:
+    trial.writes.clear()
+    await trial.feed(0)
+    await trial.await_work()
+    await trial.until(lambda: trial.writes, QUIET_S if trial.profile.writes_somewhere else 0)
+    return numbered([write for write, _ in trial.writes])

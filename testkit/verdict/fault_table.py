@@ -1,0 +1,177 @@
+"""The table of a witness's writes and the kinds of faults. Each cell is a trial, and an empty cell is not tested.
+
+In such a trial no other input is in work. So the fault hits the witness, and no doubled input can make up for its loss.
+"""
+
+import itertools
+import signal
+from collections import Counter
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+from testkit.proxy.rules import Fault
+from testkit.proxy.sink_relay import SinkFault
+from testkit.proxy.sink_requests import Request
+from testkit.verdict.control import Controls
+from testkit.verdict.judge import difference
+from testkit.verdict.report import Result
+from testkit.verdict.scenarios import REFUSAL, Action, crash, feed_until_fired
+from testkit.verdict.sinks import COMMIT, kind_of
+from testkit.verdict.trial import REACTION_S, Aim, Profile, Trial
+from testkit.verdict.witness import Witness, Write
+
+#: The columns of the table, by the scenario that runs them.
+ACTIONS: Final[dict[str, Action]] = {"writes-held": "hold", "writes-refused": "refuse", "ack-lost": "lose-response"}
+_WRITES_MAX: Final = 12
+#: The share of --hold for which a single write fails.
+_ERROR_SHARE: Final = 1 / 4
+_NAMES_MAX: Final = 5
+
+_NO_WITNESS: Final = "as no witness has caused that write alone -> begin the input with a record that does"
+_UNNOTICED: Final = "as the program then left out a write, and no output differed -> let --check print what it stores"
+_TOO_MANY: Final = f"as only {_WRITES_MAX} writes get faults of their own"
+
+RunTrial = Callable[[Aim, Witness | None], Awaitable[tuple[Result, Trial]]]
+
+
+class FaultTable:
+    """The planner of the trials for single writes, and the record of the cells that have stayed empty."""
+
+    def __init__(self) -> None:
+        #: The scenarios of the empty cells, by their write and the reason.
+        self._empty: dict[tuple[Write, str], list[str]] = {}
+
+    async def run_column(self, name: str, controls: Controls, run: RunTrial) -> list[Result]:
+        """Aim the fault of this scenario at each write, until a result needs attention."""
+        # A crash or a lost response inside a transaction has the same effect as a crash before its commit.
+        writes = [each for each in await _rows(controls) if ACTIONS[name] == "refuse" or not each.is_pending]
+        results: list[Result] = []
+        for number, write in enumerate(writes):
+            reason = await _run_cell(controls, write, run, results) if number < _WRITES_MAX else _TOO_MANY
+            if results and results[-1].needs_attention:
+                break
+            if reason:
+                self._empty.setdefault((write, reason), []).append(name)
+        return results
+
+    def untested(self) -> list[str]:
+        groups: dict[tuple[str, str], list[str]] = {}
+        for (write, reason), scenarios in self._empty.items():
+            groups.setdefault((", ".join(scenarios), reason), []).append(write.name)
+        return [
+            f"{scenarios} for {', '.join(names[:_NAMES_MAX])}{', ...' if names[_NAMES_MAX:] else ''}, {reason}"
+            for (scenarios, reason), names in groups.items()
+        ]
+
+
+async def _rows(controls: Controls) -> list[Write]:
+    """Return the writes of as many witnesses as the program's kinds of writes need, and the kinds that are left."""
+    profile = controls.profile
+    left = [Write("", topic) for topic in sorted(profile.outputs)]
+    left += [Write(name, kind) for name, use in profile.sinks.items() for kind, _ in use.kinds.most_common()]
+    rows: dict[Write, None] = {}
+    async for witness in controls.witnesses():
+        rows |= dict.fromkeys(witness.writes)
+        left = [each for each in left if all(each.place != row.place for row in rows)]
+        if not (witness.writes and any(_is_usual_at_a_sink(profile, each) for each in left)):
+            break
+    return [*sorted(rows, key=lambda each: each.earlier_count), *left]
+
+
+def _is_usual_at_a_sink(profile: Profile, write: Write) -> bool:
+    return bool(write.sink) and write.kind in profile.sinks[write.sink].usual_kinds
+
+
+async def _run_cell(controls: Controls, write: Write, run: RunTrial, results: list[Result]) -> str:
+    """Add the results of the cell's trials. Return why the cell stays empty, if it does."""
+    aim = Aim((write.sink,) if write.sink else (), write=write)
+    if not controls.has_witness_for(write):
+        if _is_usual_at_a_sink(controls.profile, write):
+            # This trial proves nothing, but can show a loss.
+            results.append((await run(aim, None))[0])
+        return _NO_WITNESS
+    async for witness in controls.witnesses():
+        if write not in witness.writes:
+            continue
+        result, trial = await run(aim, witness)
+        results.append(result)
+        if not trial.has_hit_witness:
+            return _NO_WITNESS
+        reference = controls.reference
+        has_dead_letters = not reference.is_totals and difference(reference, trial.outputs).missing
+        if result.needs_attention or has_dead_letters or not trial.has_left_out_a_write:
+            return ""
+        # The judge sees the witness by another of its writes. A later input may have overwritten this one.
+    return _UNNOTICED
+
+
+async def hit_one_write(action: Action, trial: Trial) -> None:
+    """Inject the fault of one cell, and let the program finish the witness before any further input."""
+    write, witness = trial.aim.write, trial.aim.witness
+    assert write is not None
+    await trial.start()
+    fault = _add_fault(trial, action, write, witness)
+    trial.writes.clear()
+    if witness:
+        await trial.feed(0)
+        if not await trial.until(lambda: fault.fired, trial.work_s, restarts=True) and trial.profile.needs_stop:
+            trial.signal(signal.SIGTERM)
+            await trial.until(lambda: fault.fired, trial.timeout_s / 2)
+        trial.has_hit_witness = bool(fault.fired)
+    if not fault.fired:
+        await feed_until_fired(trial, lambda: fault.fired or (trial.is_done_with_input and not trial.unfed), "write")
+        trial.unfired = ""
+    if action == "hold":
+        await trial.until(lambda: trial.has_offered_all, trial.commit_s)
+        await crash(trial)
+    elif action == "refuse" and not fault.count:
+        limit_s = 0 if _has_had_long_errors(witness, trial.profile) else trial.stage.plan.hold_ms / 1000 * _ERROR_SHARE
+        is_done = await trial.until(lambda: trial.is_done_with_input, limit_s + REACTION_S)
+        if limit_s and trial.is_running and not is_done:
+            trial.gaps.append(f"errors for more than {limit_s:g} s, as the program was not done -> raise --hold")
+    trial.end_faults()
+    plan = trial.stage.plan
+    if witness and trial.has_hit_witness and plan.can_overwrite and not plan.drive:
+        await _await_remaining_writes(trial, witness.writes[witness.writes.index(write) :])
+
+
+def _has_had_long_errors(witness: Witness | None, profile: Profile) -> bool:
+    """Return whether the scenario's other trials, in which all writes fail, stand for this one.
+
+    They do not if another write can hide this one, or if later inputs go on to overwrite it.
+    """
+    if witness is None or witness != profile.witness or (witness.changes_outputs and not witness.lead_count):
+        return False
+    return sum(each.kind != COMMIT for each in witness.writes) == 1
+
+
+def _add_fault(trial: Trial, action: Action, write: Write, witness: Witness | None) -> Fault | SinkFault:
+    # A lasting fault would also hit the next write of this kind, whose check can hide that this one has none.
+    has_next = witness is not None and write._replace(earlier_count=write.earlier_count + 1) in witness.writes
+    count = int(has_next or action == "lose-response")
+    if not write.sink:
+        error = REFUSAL if action == "refuse" else ""
+        return trial.add_fault(action, "Produce", topic=write.kind, count=count, error=error)
+    numbers = itertools.count()
+
+    def selects(request: Request) -> bool:
+        return kind_of(request) == write.kind and next(numbers) >= write.earlier_count
+
+    error = trial.profile.sinks[write.sink].lasting_error if action == "refuse" else ""
+    return trial.add_sink_fault(SinkFault("error" if error else action, count, selects, write.sink, error))
+
+
+async def _await_remaining_writes(trial: Trial, remaining: tuple[Write, ...]) -> None:
+    def has_written_all() -> bool:
+        since_fault = itertools.dropwhile(lambda each: not each[1], trial.writes)
+        stored = Counter(write.place for write, action in since_fault if action in ("", "lose-response"))
+        return Counter(each.place for each in remaining) <= stored
+
+    def has_stopped_work() -> bool:
+        # A program that has not committed may pause between its attempts.
+        limit_s = trial.work_s + (0 if trial.is_done_with_input else trial.stage.plan.hold_ms / 1000)
+        return trial.is_running and trial.is_reading and trial.idle_s > limit_s
+
+    trial.mark_active()
+    await trial.until(lambda: has_written_all() or has_stopped_work(), trial.timeout_s, restarts=True)
+    trial.has_left_out_a_write = not has_written_all()

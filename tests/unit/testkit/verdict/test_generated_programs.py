@@ -1,0 +1,132 @@
+"""No wrong program passes `run --chaos`, no right one is accused, and few right ones are undecided."""
+
+import asyncio
+import json
+import os
+import random
+from collections import Counter
+from contextlib import suppress
+
+import pytest
+
+from tests.levels import ALL, LEVEL_VARIABLE
+from tests.unit.testkit.verdict.programs import OUTPUTS, Parts, Program, all_programs, events_in
+from tests.unit.testkit.verdict.virtual_stage import verdict_of
+
+pytestmark = pytest.mark.long
+PASSED, LOST, UNDECIDED = 0, 11, 13
+
+
+def sample(programs, size):
+    """A program with several wrong parts is easier to expose, so only the whole product has those."""
+    if os.environ.get(LEVEL_VARIABLE) == ALL:
+        return programs
+    return random.Random(str(programs[0])).sample([each for each in programs if each.wrong_count <= 1], size)
+
+
+@pytest.mark.parametrize("output", OUTPUTS)
+def test_no_wrong_program_passes(output):
+    for parts in sample([each for each in all_programs() if each.output == output and each.wrong_count], 3):
+        code, report = verdict_of(parts)
+        assert code in (LOST, UNDECIDED), f"{parts}\n{report}"
+
+
+def test_no_right_program_is_accused_and_at_most_one_in_ten_is_undecided():
+    codes = Counter()
+    for parts in sample([each for each in all_programs() if not each.wrong_count], 30):
+        code, report = verdict_of(parts)
+        # A dead letter does not say which total or row the program should have left.
+        assert code == PASSED or (code, parts.handler) == (UNDECIDED, "dead-letter"), f"{parts}\n{report}"
+        codes[code] += 1
+    assert 10 * codes[UNDECIDED] <= codes.total()
+
+
+@pytest.mark.parametrize(
+    ("parts", "shown"),
+    [
+        ("upsert after-each skips by-stage", "the witness is record 17 of orders"),
+        ("upsert after-each skips-without-commit three-keys", "writes-refused: lost"),
+        ("marker-then-work after-each retries by-key", "kill -9 (only POST /bills at API, for record 1 of orders)"),
+        ("two-appends between-writes retries by-key", "only POST /bills number 2 at API"),
+        ("append-and-upsert after-each ignores-last by-stage", "only PUT /orders at API, for record 17 of orders"),
+    ],
+)
+def test_a_loss_that_another_write_can_hide_is_found(parts, shown):
+    code, report = verdict_of(Parts(*parts.split()))
+    assert code == LOST, report
+    assert shown in report
+
+
+def test_without_a_witness_no_scenario_is_right():
+    events = [each | {"id": "order-0", "status": "paid"} for each in events_in("by-key")]
+    code, report = verdict_of(Parts("upsert", "after-each", "skips", ""), events)
+    assert code == UNDECIDED, report
+    assert "give each input a key of its own" in report
+    assert " right" not in report
+
+
+class Filter(Program):
+    """Only the events from the eleventh on have outputs, and those repeat nothing of their input."""
+
+    async def write(self, write, event):
+        if (number := int(event["event"].removeprefix("event-"))) >= 10:
+            await self.clients.send("bills", None, b"%x" % (number * 7919))
+
+
+def test_a_witness_is_found_where_no_proposal_is_one():
+    code, report = verdict_of(Parts("topic", "after-each", "retries", "by-stage"), program=Filter)
+    assert code == PASSED, report
+    assert "the witness is record 11 of orders" in report
+
+
+class Windows(Program):
+    """The count of a key begins again after twelve events, so its last record lacks the first window."""
+
+    async def write(self, write, event):
+        window = int(event["event"].removeprefix("event-")) // 12
+        seen = self.clients.state.setdefault((event["id"], window), set())
+        total = {"window": f"day{window}", "count": len(seen | {event["event"]})}
+        await self.clients.send("totals", event["id"].encode(), json.dumps(total).encode())
+        seen.add(event["event"])
+
+
+@pytest.mark.parametrize(("handler", "code"), [("retries", PASSED), ("skips", LOST)])
+def test_the_last_window_of_a_key_hides_no_loss(handler, code):
+    assert verdict_of(Parts("total-in-topic", "after-each", handler, "three-keys"), program=Windows)[0] == code
+
+
+class Counts(Program):
+    """The count is safe in the program's state, but its write is given up. Only a key's last event shows that."""
+
+    async def write(self, write, event):
+        seen = self.clients.state.setdefault(event["id"], set())
+        seen.add(event["event"])
+        for _ in range(3):
+            with suppress(OSError):
+                await self.clients.call("PUT", f"/orders/{event['id']}", str(len(seen)))
+                return
+            await asyncio.sleep(0.5)
+
+
+def test_an_input_that_shows_in_the_output_does_not_vouch_for_its_write():
+    code, report = verdict_of(Parts("upsert", "after-each", "exits", "three-keys"), program=Counts)
+    assert code == LOST, report
+
+
+def test_a_write_that_the_check_does_not_show_is_an_empty_cell():
+    code, report = verdict_of(Parts("work-then-marker", "after-each", "ignores-last", "one-for-each-key"))
+    assert code == PASSED
+    assert "not tested: writes-refused for PUT /markers at API, as the program then left out a write" in report
+
+
+class RareWrite(Program):
+    async def write(self, write, event):
+        await super().write(write, event)
+        if event["event"] == "event-9":
+            await super().write("PUT /orders/{id} refunded", event)
+
+
+def test_a_write_of_no_witness_is_an_empty_row():
+    _, report = verdict_of(Parts("append", "after-each", "exits", "one-for-each-key"), program=RareWrite)
+    assert "not tested: writes-held, writes-refused, ack-lost for PUT /orders at API, as no witness" in report
+    assert "for POST /bills at API" not in report
