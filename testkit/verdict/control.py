@@ -117,12 +117,16 @@ class Controls:
         reference = self.reference
         async with new_trial(self._stage, self.profile) as trial:
             before = Outcome(trial)
-            await trial.advance_to(proposal)
-            await trial.start()
-            if proposal.lead_count:
-                await before.check()
-            writes = await _writes_of_next_input(trial)
-            finding = await finish(trial, reference)
+            try:
+                await trial.advance_to(proposal)
+                await trial.start()
+                if proposal.lead_count:
+                    await before.check()
+                writes = await _writes_of_next_input(trial)
+                finding = await finish(trial, reference)
+            except Undecided:
+                # The program may depend on the user's order of the inputs.
+                return None
         is_in_place = proposal == in_place(self._stage.records, proposal.lead_count)
         if finding.verdict is Verdict.UNDECIDED and finding.records and is_in_place:
             reference = without_changing_fields(reference, trial.outputs)

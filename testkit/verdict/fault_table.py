@@ -6,7 +6,7 @@ In such a trial no other input is in work. So the fault hits the witness, and no
 import itertools
 import signal
 from collections import Counter
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 
 from testkit.proxy.rules import Fault
@@ -16,7 +16,7 @@ from testkit.verdict.control import Controls
 from testkit.verdict.judge import difference
 from testkit.verdict.report import Result
 from testkit.verdict.scenarios import REFUSAL, Action, crash, feed_until_fired
-from testkit.verdict.sinks import COMMIT, kind_of
+from testkit.verdict.sinks import kind_of
 from testkit.verdict.trial import REACTION_S, Aim, Profile, Trial
 from testkit.verdict.witness import Witness, Write
 
@@ -41,12 +41,13 @@ class FaultTable:
         #: The scenarios of the empty cells, by their write and the reason.
         self._empty: dict[tuple[Write, str], list[str]] = {}
 
-    async def run_column(self, name: str, controls: Controls, run: RunTrial) -> list[Result]:
-        """Aim the fault of this scenario at each write, until a result needs attention."""
+    async def run_column(self, name: str, controls: Controls, earlier: Sequence[Trial], run: RunTrial) -> list[Result]:
+        """Fill the cells that the scenario's `earlier` trials have left, until a result needs attention."""
+        filled = {write for each in earlier for write in _filled_by(each)}
         # A crash or a lost response inside a transaction has the same effect as a crash before its commit.
         writes = [each for each in await _rows(controls) if ACTIONS[name] == "refuse" or not each.is_pending]
         results: list[Result] = []
-        for number, write in enumerate(writes):
+        for number, write in enumerate(each for each in writes if each not in filled):
             reason = await _run_cell(controls, write, run, results) if number < _WRITES_MAX else _TOO_MANY
             if results and results[-1].needs_attention:
                 break
@@ -135,14 +136,21 @@ async def hit_one_write(action: Action, trial: Trial) -> None:
         await _await_remaining_writes(trial, witness.writes[witness.writes.index(write) :])
 
 
+def _filled_by(trial: Trial) -> set[Write]:
+    """Return the writes of the main witness that have got their errors in another trial of the scenario."""
+    main = trial.profile.witness
+    has_begun_at_main = main is not None and (trial.aim.witness == main or not main.lead_count)
+    return trial.retried_writes if has_begun_at_main and _has_had_long_errors(main, trial.profile) else set()
+
+
 def _has_had_long_errors(witness: Witness | None, profile: Profile) -> bool:
     """Return whether the scenario's other trials, in which all writes fail, stand for this one.
 
-    They do not if another write can hide this one, or if later inputs go on to overwrite it.
+    They do not if the witness is stored in several steps, or if later inputs go on to overwrite it.
     """
     if witness is None or witness != profile.witness or (witness.changes_outputs and not witness.lead_count):
         return False
-    return sum(each.kind != COMMIT for each in witness.writes) == 1
+    return sum(not each.is_pending for each in witness.writes) == 1
 
 
 def _add_fault(trial: Trial, action: Action, write: Write, witness: Witness | None) -> Fault | SinkFault:
@@ -162,6 +170,8 @@ def _add_fault(trial: Trial, action: Action, write: Write, witness: Witness | No
 
 
 async def _await_remaining_writes(trial: Trial, remaining: tuple[Write, ...]) -> None:
+    """Find out whether the program stores the write that was hit, and those after it."""
+
     def has_written_all() -> bool:
         since_fault = itertools.dropwhile(lambda each: not each[1], trial.writes)
         stored = Counter(write.place for write, action in since_fault if action in ("", "lose-response"))
@@ -169,9 +179,12 @@ async def _await_remaining_writes(trial: Trial, remaining: tuple[Write, ...]) ->
 
     def has_stopped_work() -> bool:
         # A program that has not committed may pause between its attempts.
-        limit_s = trial.work_s + (0 if trial.is_done_with_input else trial.stage.plan.hold_ms / 1000)
+        may_pause = not (trial.is_done_with_input or trial.profile.needs_stop)
+        limit_s = trial.work_s + (trial.stage.plan.hold_ms / 1000 if may_pause else 0)
         return trial.is_running and trial.is_reading and trial.idle_s > limit_s
 
     trial.mark_active()
     await trial.until(lambda: has_written_all() or has_stopped_work(), trial.timeout_s, restarts=True)
+    if trial.profile.needs_stop and not has_written_all():
+        await trial.stop()
     trial.has_left_out_a_write = not has_written_all()

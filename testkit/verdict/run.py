@@ -104,9 +104,8 @@ async def _run(
             each.variable: each.address_through(await relay.listen(each.host, each.port, each.variable))
             for each in plan.sinks
         }
-        return await run_series(
-            Stage(plan, cluster, target, admin, proxy, servers, log, [], relay, sinks), repeat, write
-        )
+        stage = Stage(plan, cluster, target, admin, proxy, servers, log, [], relay, sinks)
+        return await run_series(stage, repeat, write)
 
 
 async def run_series(stage: Stage, repeat: Callable[[str], str], write: Callable[[str], None]) -> list[Result]:
@@ -218,17 +217,18 @@ class _Series:
         stage = self._stage
         if not used_features(self.profile, len(stage.cluster.local.nodes), stage.plan)[scenario.needs]:
             return Result(name, Finding(Verdict.SKIPPED, f"needs {scenario.needs}"))
-        results = []
+        results, trials = [], []
         for aim in aims_of(scenario, self.profile, stage.plan, controls.reference):
             for witness in starting_points(scenario, aim, self.profile, stage.plan):
-                result, _ = await self._try_at(name, controls, aim, witness)
+                result, trial = await self._try_at(name, controls, aim, witness)
                 if result.is_failure:
                     return result
                 results.append(result)
+                trials.append(trial)
         if self.profile.witness is None:
             results.append(Result(name, Finding(Verdict.UNDECIDED, "no loss was seen, but there is no witness")))
         elif name in ACTIONS:
-            results += await self.table.run_column(name, controls, partial(self._try_at, name, controls))
+            results += await self.table.run_column(name, controls, trials, partial(self._try_at, name, controls))
         return max(results, key=lambda each: (each.is_failure, each.needs_attention, bool(each.finding.reason)))
 
     async def _judge_again(self, trial: Trial, controls: Controls, finding: Finding) -> Finding:
@@ -276,7 +276,8 @@ class _Series:
             finding = await self._judge_again(trial, controls, finding)
             is_accepted = finding.passes(exactly_once=stage.plan.exactly_once)
             # After errors, a program may pause for long. Its gaps say so, and a further attempt would end alike.
-            if trial.aim.with_errors or trial.aim.write or not (trial.retry_reason and is_accepted):
+            may_pause = trial.aim.with_errors or (trial.aim.write and trial.aim.sinks)
+            if may_pause or not (trial.retry_reason and is_accepted):
                 break
         else:
             self.notes.add(f"{name}: {trial.retry_reason}")

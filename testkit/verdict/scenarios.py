@@ -30,6 +30,8 @@ from tools.test_support.waiting import wait_until
 
 #: The share of the input in one step. It is not round, so that it leaves a program's batches partly filled.
 _PART: Final = 0.37
+#: The share for each cut at a sink. A quarter of the input stays for the time after the faults.
+_CUT_PART: Final = _PART * 3 / 4
 #: So many records fill no usual batch.
 _FEW: Final = 4
 #: A program that sends nothing for this time is taken to wait.
@@ -197,9 +199,9 @@ async def _writes_refused(trial: Trial) -> None:
         trial.add_fault("refuse", "Produce", topic=topic, error=REFUSAL)
     if aim.sinks:
         use = trial.profile.sinks[aim.sinks[0]]
-        if aim.is_inside_a_batch and (single := use.single_error(len(trial.stage.records))):
+        # This error precedes the cuts, so that the lasting errors of the other trial begin at the witness.
+        if use.can_get_errors and not aim.with_errors and (single := use.single_error(len(trial.stage.records))):
             await _fail_inside_a_batch(trial, single)
-            return
         steps = use.errors() if aim.with_errors else use.cuts()
         await _fail_in_turn(trial, steps[-1:] if aim.dead_letters else steps)
         return
@@ -213,9 +215,17 @@ async def _fail_inside_a_batch(trial: Trial, step: Step) -> None:
     """Fail one write after others. Its rollback also undoes those, and later successes can hide its error."""
     wait_s = trial.profile.pause_s + trial.profile.linger_s + PATIENCE_S
     trial.add_sink_fault(step.fault)
-    await trial.feed(max(_PART / 2, _FEW / trial.size))
+    await trial.feed(min(max(_PART / 2, _FEW / trial.size), (len(trial.unfed) - 1) / trial.size))
     await trial.until(lambda: trial.is_done_with_input or trial.idle_s > wait_s, trial.timeout_s / 2)
-    _note_missed(trial, [step])
+    trial.clear_faults(step.fault)
+    if not step.fault.fired:
+        _note_missed(trial, [step])
+    elif _is_still_trying(trial):
+        # A program that has stopped its work would meet no further error.
+        await trial.stop()
+    if not trial.is_running:
+        await trial.start()
+        await trial.until(lambda: trial.is_done_with_input, wait_s)
 
 
 def _note_missed(trial: Trial, steps: Sequence[Step]) -> None:
@@ -233,7 +243,7 @@ async def _fail_in_turn(trial: Trial, steps: Sequence[Step]) -> None:
     earlier_count = trial.fed_count
     trial.add_sink_fault(first)
     # With a single record in work, all attempts are for that record.
-    await feed_until_fired(trial, lambda: first.fired, "write", 0 if trial.aim.with_errors else _PART)
+    await feed_until_fired(trial, lambda: first.fired, "write", 0 if trial.aim.with_errors else _CUT_PART)
     if trial.unfired:
         return
     share = min(_PART, max(_FEW, trial.fed_count - earlier_count) / trial.size)
@@ -613,16 +623,10 @@ def aims_of(scenario: Scenario, profile: Profile, plan: Plan, reference: Referen
     topics = sorted(profile.outputs, key=lambda topic: (sizes[topic], topic))[:_LONE_TOPICS_MAX]
     lone = [Aim(lone_topic=topic, inputs=_inputs_for(topic, routes)) for topic in topics]
     if scenario.inject is _writes_refused:
-        size = len(profile.witness.records) if profile.witness else reference.input_count
-        in_batches = [
-            each._replace(is_inside_a_batch=True)
-            for each in failing
-            if each.with_errors and profile.sinks[each.sinks[0]].single_error(size)
-        ]
         # The table of faults has the topics of the witness.
         own = {each.kind for each in profile.witness.writes if not each.sink} if profile.witness else ()
         others = [each for each in lone if len(lone) > 1 and each.lone_topic not in own]
-        return [*dict.fromkeys((*failing, *in_batches, *aims)), *with_letters, *others]
+        return [*dict.fromkeys((*failing, *aims)), *with_letters, *others]
     is_rare = any(each.inputs and 2 * sizes[each.lone_topic] <= reference.input_count for each in lone)
     holds_alone = Aim() in aims and (len(lone) > 1 or is_rare)
     return [*aims, *with_letters, *(lone if holds_alone else ())]

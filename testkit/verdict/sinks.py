@@ -12,7 +12,6 @@ from testkit.local.cluster import HOST
 from testkit.proxy.sink_relay import SinkFault
 from testkit.proxy.sink_requests import HTTP, POSTGRESQL, Effect, Request
 
-COMMIT: Final = "COMMIT"
 _ADDRESS: Final = re.compile(
     r"(?P<before>(?:jdbc:)?(?P<scheme>[a-z][a-z0-9]*)[\w+.-]*://(?:[^/?#]*@)?)?"
     r"(?P<host>\[[0-9a-fA-F:.]+\]|[\w.-]+)(?::(?P<port>[0-9]{1,5}))?(?P<after>[/?#;].*)?",
@@ -172,7 +171,7 @@ def kind_of(request: Request) -> str:
     """Return what a write has in common with its repetitions, or "" for another request."""
     if request.effect is Effect.WRITE:
         return request.target or ("DELETE" if request.protocol else "a write")
-    return COMMIT if request.is_write else ""
+    return "COMMIT" if request.is_write else ""
 
 
 def error_name(error: str) -> str:

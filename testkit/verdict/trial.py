@@ -3,6 +3,7 @@
 import asyncio
 import signal
 import time
+from collections import Counter
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import dataclass, field
@@ -58,8 +59,6 @@ class Aim(NamedTuple):
     inputs: tuple[int, ...] = ()
     #: The sink responds with errors, instead of cutting the connection.
     with_errors: bool = False
-    #: Only one write fails, between others that succeed.
-    is_inside_a_batch: bool = False
     #: The input at which the faults begin, if not the first.
     witness: Witness | None = None
     #: The only write to hit, if any.
@@ -140,6 +139,8 @@ class Trial:
         #: Whether the fault has fired while only the witness was in work, and whether a write of it then never came.
         self.has_hit_witness = False
         self.has_left_out_a_write = False
+        #: The writes that were repeated after errors, if one input was alone in work until the faults ended.
+        self.retried_writes: set[Write] = set()
         #: The requests up to the end of the faults.
         self.story: list[str] = []
         #: Which fault did not happen, if any.
@@ -217,6 +218,9 @@ class Trial:
         self.story = self.traffic.story()
         self.clear_faults()
         self.evidence.has_committed_during_faults = bool(self.traffic.commits or self._offered_count)
+        if self.fed_count == self._lead_count + 1 and not self.is_done_with_input:
+            errors = Counter(write for write, action in self.writes if action == "error")
+            self.retried_writes = {write for write, times in errors.items() if times > 1}
         self._counts_at_recovery = len(self.traffic.starts), self.fed_count
 
     def was_delivered_again(self, position: int) -> bool:
