@@ -3,13 +3,14 @@
 An input is a witness if the judge rejects a run without that input, and accepts a run with it in the same order.
 """
 
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Collection, Sequence
 from dataclasses import replace
 
+from client import ConsumerRecord
 from testkit.verdict.driven import DrivenTrial
 from testkit.verdict.fields import CHECK, Output
 from testkit.verdict.findings import Finding, Undecided, Verdict
-from testkit.verdict.judge import compare, difference
+from testkit.verdict.judge import compare, conclude, difference
 from testkit.verdict.outcome import QUIET_S, Outcome, finish
 from testkit.verdict.reference import Reference, without_changing_fields
 from testkit.verdict.stage import Stage
@@ -59,6 +60,17 @@ class Controls:
         """Return whether one of the witnesses that are known so far causes this write."""
         return any(write in each.writes for each in self._found)
 
+    async def allow_for_dead_letters(self, trial: Trial, finding: Finding) -> Finding:
+        """Accept changed rows if a run without the dead-lettered inputs leaves the same rows."""
+        if finding.verdict is not Verdict.UNDECIDED or not any(each.topic == CHECK for each in finding.records):
+            return finding
+        if self._stage.plan.drive or not (absent := self.reference.tracer.account(trial.outputs).dead_lettered):
+            return finding
+        _, outputs = await self._run_without(self._stage.records, absent)
+        reference = replace(self.reference, superseded=[each for each in outputs if each.topic == CHECK])
+        again = compare(reference, trial.outputs, trial.traffic.read_topics)
+        return conclude(again, unfired=trial.unfired) if again.is_whole else finding
+
     def _proposals(self) -> list[Witness]:
         plan = self._stage.plan
         return [] if plan.drive else [*proposals(self._stage.records, self.reference, can_overwrite=plan.can_overwrite)]
@@ -69,7 +81,7 @@ class Controls:
         unnoticed, noticed = 0, len(records)
         while noticed - unnoticed > 1:
             middle = (unnoticed + noticed) // 2
-            finding, _ = await self._run_without(in_place(records, 0), middle)
+            finding, _ = await self._run_without(records, range(middle))
             unnoticed, noticed = (middle, noticed) if self._passes(finding) else (unnoticed, middle)
         return in_place(records, unnoticed)
 
@@ -81,7 +93,7 @@ class Controls:
         if proposal in self._tried:
             return None
         self._tried.append(proposal)
-        finding, outputs = await self._run_without(proposal)
+        finding, outputs = await self._run_without(proposal.records, [proposal.lead_count])
         if self._passes(finding):
             return None
         writes: tuple[Write, ...] | None
@@ -94,17 +106,18 @@ class Controls:
         self._found.append(proposal._replace(writes=writes, changes_outputs=changes_outputs))
         return self._found[-1]
 
-    async def _run_without(self, proposal: Witness, absent_count: int = 1) -> tuple[Finding, list[Output]]:
+    async def _run_without(
+        self, records: Sequence[ConsumerRecord], absent: Collection[int]
+    ) -> tuple[Finding, list[Output]]:
         async with new_trial(self._stage, self.profile) as trial:
             outcome = Outcome(trial)
-            start, end = proposal.lead_count, proposal.lead_count + absent_count
-            trial.unfed = [*proposal.records[:start], *proposal.records[end:]]
+            trial.unfed = [each for position, each in enumerate(records) if position not in absent]
             await trial.start()
             await trial.feed()
             try:
                 await outcome.run_to_the_end()
                 # A check command may read the input topic, which still has a record that a program has lost.
-                trial.unfed = list(proposal.records[start:end])
+                trial.unfed = [records[position] for position in sorted(absent)]
                 await trial.feed()
                 await outcome.collect()
             except Undecided as error:

@@ -273,6 +273,7 @@ class _Series:
                     finish_driven(trial, reference) if isinstance(trial, DrivenTrial) else finish(trial, reference)
                 )
             log = stage.log_tail()
+            finding = await controls.allow_for_dead_letters(trial, finding)
             finding = await self._judge_again(trial, controls, finding)
             is_accepted = finding.passes(exactly_once=stage.plan.exactly_once)
             # After errors, a program may pause for long. Its gaps say so, and a further attempt would end alike.

@@ -35,8 +35,10 @@ def test_no_right_program_is_accused_and_at_most_one_in_ten_is_undecided():
     codes = Counter()
     for parts in sample([each for each in all_programs() if not each.wrong_count], 30):
         code, report = verdict_of(parts)
-        # A dead letter does not say which total or row the program should have left.
-        assert code == PASSED or (code, parts.handler) == (UNDECIDED, "dead-letter"), f"{parts}\n{report}"
+        # A dead letter does not say which total the program should have left.
+        assert code == PASSED or (code, parts.handler, *parts.topics) == (UNDECIDED, "dead-letter", "totals"), (
+            f"{parts}\n{report}"
+        )
         codes[code] += 1
     assert 10 * codes[UNDECIDED] <= codes.total()
 
@@ -130,3 +132,20 @@ def test_a_write_of_no_witness_is_an_empty_row():
     _, report = verdict_of(Parts("append", "after-each", "exits", "one-for-each-key"), program=RareWrite)
     assert "not tested: writes-held, writes-refused, ack-lost for PUT /orders at API, as no witness" in report
     assert "for POST /bills at API" not in report
+
+
+class OneLetterForEachKey(Program):
+    """The first failed event of a key gets a dead letter, and the later ones are dropped."""
+
+    async def write(self, write, event):
+        try:
+            await super().write(write, event)
+        except OSError:
+            if self.clients.state.setdefault(event["id"], event) == event:
+                raise
+
+
+@pytest.mark.parametrize(("program", "passes"), [(Program, True), (OneLetterForEachKey, False)])
+def test_a_dead_letter_excuses_only_its_own_part_of_a_row(program, passes):
+    code, report = verdict_of(Parts("total", "after-each", "dead-letter", "three-keys"), program=program)
+    assert (code == PASSED) == passes, report
