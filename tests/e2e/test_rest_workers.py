@@ -122,6 +122,7 @@ def test_a_rebalance_waits_for_the_work_that_was_handed_out(cluster, proxies, is
     wait_for(lambda: proxy.read(first, timeout=100) or proxy.committed(first, topic) or None, "the stored start")
     proxy.write(topic, [0])
     assert proxy.read(first) == [0]
+    assert (f"the start of group {topic}" in proxies["http"].log.read_text()) != is_automatic
     proxy.write(topic, [1])
     second = proxy.instance(topic, topic, **settings)
     with Admin(bootstrap_servers=cluster.bootstrap) as admin:

@@ -228,6 +228,13 @@ class Instance(RebalanceListener):
                 missing = {each: starts[each] for each in new if found[each] is None and each in starts}
                 await self.consumer.commit(missing)
                 self._without_start -= new
+            if missing and not self._commits_automatically:
+                log.warning(
+                    "the start of group %s in %s is committed though automatic commits are off, so that the next owner "
+                    "skips nothing -> to read only new records at each start, use a new group or positions/end",
+                    self._config.group_id,
+                    ", ".join(sorted({each.topic for each in missing})),
+                )
 
     # Commits.
 
