@@ -105,9 +105,12 @@ register
   exit 1
 }
 register
+readme=$(sed -nE "/docker compose (exec|kill)/ { s/exec node/exec -T node/; s/docker compose/$COMPOSE/; s/orders/readme/; p }" README.md)
+quietly "$WORK/readme.log" bash -ec "$readme" </dev/null
+grep -x hello "$WORK/readme.log"
 quietly "$WORK/down.log" $COMPOSE down -v -t 0
 IS_DOWN=1
-echo "$SECONDS s  the failover has passed"
+echo "$SECONDS s  the failover and the README's commands have passed"
 
 # lives CHOICE: take compose files through restarts, new containers and edits.
 lives() {

@@ -79,12 +79,14 @@ _MAIN_E2E = _in(
     test_failover.py::test_a_paused_leader_acknowledges_nothing_and_truncates_its_divergent_log
     test_format1.py test_format2.py test_format3.py test_format4.py test_format5.py test_format6.py test_format7.py
     test_format8.py test_second_start.py test_client_applications.py test_rest_proxy.py test_logins.py test_acls.py
-    test_first_pages.py test_harness.py""",
+    test_first_pages.py test_harness.py test_copies.py::test_every_command_is_compared_or_has_a_reason
+    test_copies.py::test_a_copy_answers_like_its_source[0-by_backup]""",
 )
 _TOOLS_E2E = _in(
     "e2e",
     """test_verdicts_for_services.py test_lost_records.py test_mirror.py test_mirror_stories.py test_migrating_page.py
-    test_backup.py test_busy_backup.py test_replay.py test_undo.py test_operations_page.py""",
+    test_backup.py test_busy_backup.py test_replay.py test_undo.py test_operations_page.py test_copies.py
+    test_generated_verdicts.py""",
 )
 #: Each foreign client writes, reads and joins a group; Kafka Streams runs; the responses are compared with Kafka's.
 _EACH_CLIENT = _in(
@@ -123,7 +125,7 @@ PIECES = (
     Piece("long-units", GATE, _ON_ALL_CORES, ("tests/unit",), packages=("prometheus",)),
     Piece("older-upgrades", ALL, tests=_OLDER_UPGRADES),
     Piece("main-e2e", GATE, _BY_FILE, _MAIN_E2E),
-    Piece("tools-e2e", ALL, _BY_FILE, _TOOLS_E2E, packages=("postgresql",)),
+    Piece("tools-e2e", ALL, _BY_FILE, _TOOLS_E2E, packages=("curl", "postgresql")),
     Piece("other-e2e", ALL, _BY_FILE, ("tests/e2e",), packages=("iptables", "prometheus")),
     Piece("console", ALL, "make console", ("tests/console",), packages=("chromium",)),
     Piece("chaos-smoke", GATE, tests=("tests/chaos",), mark="smoke", **_CHAOS),
