@@ -10,7 +10,7 @@ from broker.maintenance.moved_logs import retire_moved_logs
 from broker.maintenance.repair.loop import LogRepair
 from broker.maintenance.repair.scrubber import Scrubber
 from broker.maintenance.segment_keeper import SegmentKeeper
-from cluster.metadata.releases import V0_9
+from cluster.metadata.releases import V0_9, V0_10
 
 
 class MaintenanceParts:
@@ -21,6 +21,7 @@ class MaintenanceParts:
         self._replicas = replicas
         self._restarts = restarts
         self._segment_keeper = SegmentKeeper(logs.files, clock, self._deleted_segments_bytes_max)
+        logs.files.deleted_segments.may_name_sizes = lambda: replicas.image.supports(V0_10.level)
         self._erasures = ErasureExchange(
             broker_id=config.node_id, files=logs.files, net=process.net, clock=clock, image=lambda: link.image
         )

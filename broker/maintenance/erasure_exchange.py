@@ -23,7 +23,7 @@ log = logging.getLogger(__name__)
 READ_ERASURES: Final = "broker.Broker/ReadErasures"
 INTERVAL_MS: Final = 1000
 TIMEOUT_MS: Final = 2000
-#: The shortest pause between two writes of the file.
+#: The shortest pause between two writes of the file, and between two rounds of calls.
 PAUSE_MS: Final = 100
 
 
@@ -44,8 +44,8 @@ class ErasureExchange:
         self._read: dict[int, tuple[Uuid, int]] = {}
         for key, offset in parse_erasures(read_optional_file(self._disk, FILE, FILE_BYTES_MAX) or b""):
             erasures.add(key, offset)
-        self._changed = Wakeup()
-        erasures.on_change = self._changed.set
+        self._changed, self._reading_due = Wakeup(), Wakeup()
+        erasures.on_change, erasures.ask_others = self._changed.set, self._read_soon
         net.serve_call(READ_ERASURES, self._serve)
 
     async def save(self) -> None:
@@ -62,11 +62,16 @@ class ErasureExchange:
 
     async def read_others(self) -> None:
         while True:
-            await self._clock.sleep_ms(INTERVAL_MS)
+            await self._reading_due.wait_at_most(self._clock, INTERVAL_MS)
             if self._segments.size_bytes or self._segments.new_paths or self._erasures.may_be_outdated:
                 self._erasures.may_be_outdated = False
                 others = [each for each in self._image().brokers.values() if each.broker_id != self._broker_id]
                 await asyncio.gather(*(self._ask(each) for each in others if not each.fenced))
+                await self._clock.sleep_ms(PAUSE_MS)
+
+    def _read_soon(self) -> None:
+        self._erasures.may_be_outdated = True
+        self._reading_due.set()
 
     async def _ask(self, broker: BrokerImage) -> None:
         incarnation_id, sequence = self._read.get(broker.broker_id, (None, 0))

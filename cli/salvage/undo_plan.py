@@ -30,7 +30,14 @@ class Plan(NamedTuple):
         return not any(log.missing or self.doubt(log) for log in self.logs)
 
     def doubt(self, log: DeletedLog) -> str:
-        """Name what may have been deleted beyond `log.offsets`, or return nothing."""
+        """Name what may have been deleted besides the records of `log`, or return nothing."""
+        if doubt := self._doubt_of_offsets(log):
+            return doubt
+        if any(copy.has_later_gaps for copy in log.copies_read):
+            return "any tombstones that compaction removed after their keys had expired: deleted keys may be back"
+        return ""
+
+    def _doubt_of_offsets(self, log: DeletedLog) -> str:
         if self.is_topic_living:
             return self._doubt_after_retention(log)
         if self.has_notes and not any(copy.last_note for copy in log.copies):
@@ -47,16 +54,12 @@ class Plan(NamedTuple):
     def warnings(self, log: DeletedLog) -> Iterator[str]:
         if not self._is_noted(log):
             yield "the deleted offsets are unknown, as brokers before 0.10.0 did not note them: some may be missing"
-        if any(
-            copy.is_compacted and len({each.name.running_ms for each in copy.segments}) > 1 for copy in log.copies_read
-        ):
-            yield "compaction went on after the first records had expired: keys that were deleted meanwhile may be back"
 
     def render(self) -> str:
         rows = [
             (
                 str(log.partition.partition),
-                format_offsets(log.offsets) if self._is_noted(log) and not self.doubt(log) else "unknown",
+                format_offsets(log.offsets) if self._is_noted(log) and not self._doubt_of_offsets(log) else "unknown",
                 format_offsets(*log.missing),
                 format_size(log.size_bytes),
                 ", ".join(each.disk.root for each in log.copies_read) or "-",
@@ -120,6 +123,9 @@ def space_needed(
         if needed_bytes := sum(size + size // _INDEX_RATIO + _REPLICA_BYTES for size in due if size > 0):
             free_bytes = min(each.usable_bytes for each in dirs.values())
             spare_bytes = max(-DiskUsage(free_bytes, total_bytes, 0, 0).missing_bytes, 0)
+            if not spare_bytes and all(each.set_aside_bytes == 0 for each in dirs.values()):
+                # The disk is already too tight to keep a segment, so none can be lost.
+                spare_bytes = free_bytes
             yield Space(
                 list(dirs),
                 needed_bytes,

@@ -65,6 +65,8 @@ class Copy:
         self.epoch_ends: dict[int, int] = {}
         self.last_epoch = -1
         self.is_compacted = False
+        #: Whether a segment that left the log after the first one has gaps, which may have held tombstones.
+        self.has_later_gaps = False
 
     @property
     def last_note(self) -> Note | None:
@@ -77,10 +79,12 @@ class Copy:
 
     def survey(self) -> Iterator[None]:
         """Read all segments. Call this once. Yields after each batch."""
-        for first_offset, next_offset, batch, _ in self.read(range(NO_END)):
+        for first_offset, next_offset, batch, segment in self.read(range(NO_END)):
             is_adjacent = bool(self.intact) and self.intact[-1].stop == first_offset
             self.intact.append(range(self.intact.pop().start if is_adjacent else first_offset, next_offset))
-            self.is_compacted |= batch is None or batch.header.record_count < next_offset - first_offset
+            if batch is None or batch.header.record_count < next_offset - first_offset:
+                self.is_compacted = True
+                self.has_later_gaps |= segment.running_ms != self.segments[0].name.running_ms
             if batch is not None:
                 self.size_bytes += batch.header.size
                 self.last_epoch = batch.header.leader_epoch
@@ -160,6 +164,6 @@ def _intact_ranges(file: File, name: DeletedSegment, *, has_gaps: bool) -> Itera
             yield offset, batch.header.base_offset, None
         yield batch.header.base_offset, batch.header.next_offset, batch
         position, offset = batch.position + batch.header.size, batch.header.next_offset
-    # In a log without gaps, a file that ends early has lost its last batches.
-    if position == size and has_gaps and name.next_offset != NO_END:
+    # A file that ends early has lost its last batches if it has shrunk, or if its log had no gaps.
+    if position == size >= name.size_bytes and has_gaps and name.next_offset != NO_END:
         yield offset, name.next_offset, None

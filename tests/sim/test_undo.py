@@ -91,6 +91,16 @@ async def test_a_follower_without_segments_learns_of_an_erasure_once_its_leader_
 
 
 @simulated()
+async def test_a_follower_asks_for_the_cause_of_a_deletion_at_once(lab):
+    await filled(lab, segment_bytes=2**20)
+    follower = lab.replica(lab.state().replicas[-1])
+    for offset in (5, 6, 7):
+        await lab.delete_before(offset)
+        await asyncio.sleep(0.2)
+        assert follower.log.files.deleted_segments.erasures.offset_of(follower.key) == offset
+
+
+@simulated()
 async def test_evicted_and_moved_records_are_not_set_aside(lab):
     await lab.create()
     await lab.write(range(30))

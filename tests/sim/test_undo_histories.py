@@ -24,9 +24,10 @@ from tools.backup.calls import BackupAdmin
 NODES, PARTITIONS = (1, 2, 3), (0, 1)
 MISTAKES = ("retention", "deletion", "deletion of a compacted topic", "deletion of a tiered topic")
 TROUBLES = ("none", "a broker is down", "a broker is back", "a low limit", "small disks", "damaged files")
-HISTORIES = list(product(MISTAKES, TROUBLES))
+#: A short file ends after its first batch.
+HISTORIES = [*product(MISTAKES, TROUBLES), *product(MISTAKES, ["short files"])]
 IS_WHOLE = os.environ.get("BLUMFELD_TEST_LEVEL") == "all"
-NUMBERS = range(3 * len(HISTORIES)) if IS_WHOLE else (0, 2, 9, 10, 11, 13, 18)
+NUMBERS = range(3 * len(HISTORIES)) if IS_WHOLE else (0, 2, 9, 10, 11, 13, 18, 82)
 COMPACTED = {"cleanup_policy": "compact", "delete_retention_ms": 500, "min_cleanable_dirty_ratio": 0.01}
 
 
@@ -72,7 +73,7 @@ class History:
         is_rolled = self.is_compacted or self.is_tiered or self.trouble == "a low limit" or self.random.random() < 0.5
         await lab.create(
             partitions=len(PARTITIONS),
-            replicas=self.random.choice([2, 3, 3] if is_down or self.trouble == "damaged files" else [1, 2, 3, 3]),
+            replicas=self.random.choice([2, 3, 3] if is_down or self.trouble.endswith("files") else [1, 2, 3, 3]),
             remote_storage_enable=self.is_tiered,
             local_retention_ms=1000 if self.is_tiered else -2,
             min_insync_replicas=1,
@@ -84,8 +85,8 @@ class History:
             await lab.evicted()
         elif not self.is_compacted and self.random.random() < 0.3:
             await lab.delete_before(1)
-            # Until the other brokers have asked, only the leader can tell this from retention.
-            await asyncio.sleep(1.5)
+            # The response does not wait for the followers.
+            await asyncio.sleep(0.2)
         if is_down:
             await lab.stop(self.victim)
         await self.write(self.random.randint(6, 10))
@@ -126,8 +127,10 @@ class History:
             for path, file in self.medium(node).files().items():
                 content = bytes(file.content)
                 if self.trouble == "damaged files" and node == self.victim and path.endswith(".segment"):
-                    cut = content[:-9] if self.is_compacted else b""
+                    cut = self.random.choice([b"", content[:-9]])
                     content = self.random.choice([content, None, cut, content.replace(b"0000", b"1111", 1)])
+                elif self.trouble == "short files" and node == self.victim and path.endswith(".segment"):
+                    content = content[: 12 + int.from_bytes(content[8:12])]
                 if content is not None and not path.startswith("__"):
                     (target := self.root / str(node) / path).parent.mkdir(parents=True, exist_ok=True)
                     target.write_bytes(content)

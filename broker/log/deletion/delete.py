@@ -46,7 +46,7 @@ def before(log: PartitionLog, offset: int, reason: reasons.StartReason) -> bool:
             log.files.deleted_segments.add_note(_note(log, offsets.start, was_in_sync=True))
         case reasons.DeletedByLeader(is_tiered=False) | reasons.FinalOnFollower():
             # Only the erasures of the other brokers tell whether retention or a client has deleted the records.
-            log.files.deleted_segments.erasures.may_be_outdated = True
+            log.files.deleted_segments.erasures.ask_others()
             log.files.deleted_segments.add_note(_note(log, offsets.start, was_in_sync=True))
         case _:
             log.undo_start_offset = offset

@@ -23,7 +23,7 @@ Cause = Literal["retention", "deletion"]
 HOUR_MS: Final = 3_600_000
 RUNNING_TIME_FILE: Final = f"{DELETED_SEGMENTS}/running-ms"
 _NAME: Final = re.compile(
-    r"([a-zA-Z0-9._-]+)-([0-9]+)\.([0-9a-f]{32})\.(retention|deletion)\.([0-9]+(?:-[0-9]+){6})" + SEGMENT_SUFFIX
+    r"([a-zA-Z0-9._-]+)-([0-9]+)\.([0-9a-f]{32})\.(retention|deletion)\.([0-9]+(?:-[0-9]+){6,7})" + SEGMENT_SUFFIX
 )
 
 
@@ -44,6 +44,8 @@ class DeletedSegment(NamedTuple):
     first_offset: int
     committed_offset: int
     next_offset: int
+    #: The size that the file had, or 0 if that is unknown. It tells lost batches at the end from a gap of compaction.
+    size_bytes: int = 0
 
     @property
     def key(self) -> TopicIdPartition:
@@ -51,7 +53,7 @@ class DeletedSegment(NamedTuple):
 
     @property
     def path(self) -> str:
-        numbers = "-".join(map(str, self[3:]))
+        numbers = "-".join(map(str, self[3:] if self.size_bytes else self[3:-1]))
         suffix = f"-{self.partition.partition}.{self.topic_id.hex()}.{self.cause}.{numbers}{SEGMENT_SUFFIX}"
         return f"{DELETED_SEGMENTS}/{self.partition.topic[: names.DIRECTORY_NAME_MAX - len(suffix)]}{suffix}"
 
@@ -108,6 +110,8 @@ class DeletedSegments:
     def __init__(self, disk: Disk) -> None:
         self._disk = disk
         self.is_enabled: Callable[[], bool] = lambda: False
+        #: False while the broker may go back to 0.9.0, which would never remove a file with a size in its name.
+        self.may_name_sizes: Callable[[], bool] = lambda: False
         self.wall_ms: Callable[[], int] = lambda: 0
         #: Advances only while a broker runs on this directory.
         self.running_ms = 0
@@ -147,16 +151,16 @@ class DeletedSegments:
             except OSError:
                 self._unwritten.extend(notes)
 
-    def renames(self, origin: Origin, segments: Iterable[range]) -> Renames:
-        """Return how to set aside the segments with these offsets."""
+    def renames(self, origin: Origin, segments: Iterable[tuple[range, int]]) -> Renames:
+        """Return how to set aside the segments with these offsets and sizes."""
         if not self.is_enabled():
             return []
         renames: Renames = []
         stamp = (origin.partition, origin.topic_id, origin.cause, self.running_ms, max(self.wall_ms(), 0))
-        for offsets in filter(None, segments):
-            base, end = offsets.start, offsets.stop
+        for offsets, size in (each for each in segments if each[0]):
+            base, end, named_size = offsets.start, offsets.stop, size if self.may_name_sizes() else 0
             whole = DeletedSegment(
-                *stamp, origin.partition_count, base, base, min(max(origin.offsets.stop, base), end), end
+                *stamp, origin.partition_count, base, base, min(max(origin.offsets.stop, base), end), end, named_size
             )
             if kept := whole.starting_at(max(origin.offsets.start, self.erasures.offset_of(whole.key))):
                 source = f"{names.partition_directory(origin.partition)}/{names.segment_file(base, names.LOG_SUFFIX)}"

@@ -29,6 +29,8 @@ class Erasures:
         self.on_change: Callable[[], None] = lambda: None
         #: Whether a leader may have deleted records since the other brokers were last asked.
         self.may_be_outdated = False
+        #: Called when a leader has deleted records, and only that broker may know why.
+        self.ask_others: Callable[[], None] = lambda: None
 
     def offset_of(self, key: TopicIdPartition) -> int:
         return self._offsets.get(key, (0, 0))[0]
