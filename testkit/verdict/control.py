@@ -46,7 +46,8 @@ class Controls:
             if proposal.has_successor and (witness := await self._measure(proposal)):
                 return witness
         proposal = await self._search()
-        return await self._measure(proposal) if proposal.has_successor else None
+        # Without a successor, only a missing commit shows that the program has passed over the witness.
+        return await self._measure(proposal) if proposal.has_successor or not self.profile.needs_stop else None
 
     async def witnesses(self) -> AsyncIterator[Witness]:
         """Yield the main witness, and then the others."""
@@ -61,12 +62,22 @@ class Controls:
         return any(write in each.writes for each in self._found)
 
     async def allow_for_dead_letters(self, trial: Trial, finding: Finding) -> Finding:
-        """Accept changed rows if a run without the dead-lettered inputs leaves the same rows."""
-        if finding.verdict is not Verdict.UNDECIDED or not any(each.topic == CHECK for each in finding.records):
+        """Accept changed rows if a run without the dead-lettered inputs leaves the same rows.
+
+        A row that both runs lack gives no verdict, as the inputs that should have updated it have no dead letters.
+        """
+        if finding.is_whole or not any(each.topic == CHECK for each in finding.records):
             return finding
         if self._stage.plan.drive or not (absent := self.reference.tracer.account(trial.outputs).dead_lettered):
             return finding
-        _, outputs = await self._run_without(self._stage.records, absent)
+        control, outputs = await self._run_without(self._stage.records, absent)
+        if finding.verdict is Verdict.LOST:
+            if control.verdict is not Verdict.LOST or not set(finding.records) <= set(control.records):
+                return finding
+            if any(each.topic == CHECK for each in outputs if each not in trial.outputs):
+                return finding
+            reason = f"{finding.reason}, as in a run without the dead-lettered inputs"
+            return Finding(Verdict.UNDECIDED, f"{reason} -> give each input a key of its own")
         reference = replace(self.reference, superseded=[each for each in outputs if each.topic == CHECK])
         again = compare(reference, trial.outputs, trial.traffic.read_topics)
         return conclude(again, unfired=trial.unfired) if again.is_whole else finding
@@ -97,9 +108,11 @@ class Controls:
         if self._passes(finding):
             return None
         writes: tuple[Write, ...] | None
-        if finding.verdict is Verdict.LOST and not (self._stage.plan.can_overwrite or self.profile.sinks):
+        topics = [each.topic for each in finding.records]
+        has_one_per_topic = finding.verdict is Verdict.LOST and len(set(topics)) == len(topics)
+        if has_one_per_topic and not (self._stage.plan.can_overwrite or self.profile.sinks):
             # The reference is the run with this input, and the missing records are its writes.
-            writes = numbered([Write("", each.topic) for each in finding.records])
+            writes = tuple(Write("", each) for each in topics)
         elif (writes := await self._run_with(proposal, outputs)) is None:
             return None
         changes_outputs = self.reference.is_totals or finding.verdict is not Verdict.LOST

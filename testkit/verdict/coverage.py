@@ -10,6 +10,7 @@ from testkit.verdict.plan import Plan
 from testkit.verdict.reference import Reference
 from testkit.verdict.report import Result
 from testkit.verdict.sinks import SinkUse
+from testkit.verdict.witness import Witness
 
 
 def untested(
@@ -44,6 +45,16 @@ def uncompared_topics(plan: Plan, ignored: Collection[str]) -> list[str]:
     topics = () if plan.outputs else sorted(set(ignored).difference(plan.dead_letters))
     reason = "as the program writes there before any input -> name all topics that count with --output"
     return [f"any record in {', '.join(topics)}, {reason}"] if topics else []
+
+
+def untested_at_commits(plan: Plan, witness: Witness | None) -> list[str]:
+    """The table of faults has no row for the commit: scenarios only hold commits, and crash at them."""
+    if plan.drive or witness is None:
+        return []
+    lines = ["an error or a lost response at the commit of the witness's offset"]
+    if not witness.has_successor:
+        lines.append("a commit of a later input before the witness is done -> give each input a key of its own")
+    return lines
 
 
 def untested_at_sinks(plan: Plan, uses: Mapping[str, SinkUse]) -> list[str]:

@@ -146,11 +146,13 @@ def _filled_by(trial: Trial) -> set[Write]:
 def _has_had_long_errors(witness: Witness | None, profile: Profile) -> bool:
     """Return whether the scenario's other trials, in which all writes fail, stand for this one.
 
-    They do not if the witness is stored in several steps, or if later inputs go on to overwrite it.
+    They do not if the witness is stored in several steps, or if later inputs go on to overwrite it. Nor do they for a
+    topic, whose errors end at the commit of any input, even a filtered one.
     """
     if witness is None or witness != profile.witness or (witness.changes_outputs and not witness.lead_count):
         return False
-    return sum(not each.is_pending for each in witness.writes) == 1
+    steps = [each for each in witness.writes if not each.is_pending]
+    return len(steps) == 1 and bool(steps[0].sink)
 
 
 def _add_fault(trial: Trial, action: Action, write: Write, witness: Witness | None) -> Fault | SinkFault:
@@ -159,7 +161,7 @@ def _add_fault(trial: Trial, action: Action, write: Write, witness: Witness | No
     count = int(has_next or action == "lose-response")
     if not write.sink:
         error = REFUSAL if action == "refuse" else ""
-        return trial.add_fault(action, "Produce", topic=write.kind, count=count, error=error)
+        return trial.add_fault(action, "Produce", topic=write.kind, count=count, after=write.earlier_count, error=error)
     numbers = itertools.count()
 
     def selects(request: Request) -> bool:

@@ -327,6 +327,8 @@ async def finish(trial: Trial, reference: Reference) -> Finding:
 
     await trial.start()
     await trial.feed()
+    # The time under a fault is no stall, even if no input was left to feed.
+    trial.mark_active()
     for number in range(_ROUNDS_MAX):
         earlier_count = len(outcome.outputs)
         idle_limit_s = profile.pause_s + (QUIET_S if profile.needs_stop else _USUAL_PAUSE_S) * 2**number

@@ -22,7 +22,7 @@ from testkit.verdict.accounting import describe_inputs
 from testkit.verdict.broker_warnings import BrokerWarnings, with_unsupported_request
 from testkit.verdict.causes import DELIVERIES_MAX, Evidence, Habit
 from testkit.verdict.control import Controls
-from testkit.verdict.coverage import uncompared_topics, untested, untested_at_sinks
+from testkit.verdict.coverage import uncompared_topics, untested, untested_at_commits, untested_at_sinks
 from testkit.verdict.driven import DrivenTrial, finish_driven, take_driven_reference
 from testkit.verdict.fault_table import ACTIONS, FaultTable, hit_one_write
 from testkit.verdict.fields import CHECK, VALUE
@@ -125,6 +125,7 @@ async def run_series(stage: Stage, repeat: Callable[[str], str], write: Callable
     gaps = untested(plan, series.reference, results, SCENARIOS, series.hit_topics)
     if series.reference is not None:
         gaps += uncompared_topics(plan, series.profile.ignored)
+        gaps += untested_at_commits(plan, series.profile.witness)
         gaps += [*untested_at_sinks(plan, series.profile.sinks), *series.table.untested(), *series.gaps]
     lines = [
         *(f"warning: {note}" for note in sorted(series.notes)),
@@ -275,6 +276,8 @@ class _Series:
             log = stage.log_tail()
             finding = await controls.allow_for_dead_letters(trial, finding)
             finding = await self._judge_again(trial, controls, finding)
+            if name in ACTIONS:
+                finding = _doubt_after_a_stall(trial, finding)
             is_accepted = finding.passes(exactly_once=stage.plan.exactly_once)
             # After errors, a program may pause for long. Its gaps say so, and a further attempt would end alike.
             may_pause = trial.aim.with_errors or (trial.aim.write and trial.aim.sinks)
@@ -300,6 +303,16 @@ class _Series:
         if lost and all(map(trial.was_delivered_again, lost)):
             trial.evidence.note(Habit.EARLY_MARKER, "a start without faults read the lost inputs again")
         return _with_cause(replace(result, is_failure=True), trial.evidence, scenario.if_lost, aim), trial
+
+
+def _doubt_after_a_stall(trial: Trial, finding: Finding) -> Finding:
+    """A program that passes over a last input without a commit gets that input again, so the output shows no loss."""
+    witness = trial.profile.witness
+    is_accepted = finding.passes(exactly_once=trial.stage.plan.exactly_once)
+    if is_accepted and trial.retry_reason and witness and not witness.has_successor:
+        reason = "the program left its input unfinished, and no input follows the witness"
+        return Finding(Verdict.UNDECIDED, f"{reason} -> give each input a key of its own")
+    return finding
 
 
 def _with_cause(result: Result, evidence: Evidence, usual: Habit | None = None, aim: Aim | None = None) -> Result:

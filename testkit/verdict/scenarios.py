@@ -213,6 +213,9 @@ async def _writes_refused(trial: Trial) -> None:
 
 async def _fail_inside_a_batch(trial: Trial, step: Step) -> None:
     """Fail one write after others. Its rollback also undoes those, and later successes can hide its error."""
+    if len(trial.unfed) == 1:
+        trial.gaps.append(f"{step.name}, as the witness is the last input")
+        return
     wait_s = trial.profile.pause_s + trial.profile.linger_s + PATIENCE_S
     trial.add_sink_fault(step.fault)
     await trial.feed(min(max(_PART / 2, _FEW / trial.size), (len(trial.unfed) - 1) / trial.size))

@@ -35,7 +35,7 @@ class Write(NamedTuple):
     @property
     def name(self) -> str:
         number = f" number {self.earlier_count + 1}" if self.earlier_count else ""
-        return f"{self.kind}{number} at {self.sink}" if self.sink else f"the write to {self.kind}"
+        return f"{self.kind}{number} at {self.sink}" if self.sink else f"the write{number} to {self.kind}"
 
 
 class Witness(NamedTuple):
@@ -64,12 +64,11 @@ class Witness(NamedTuple):
 
 
 def numbered(writes: Sequence[Write]) -> tuple[Write, ...]:
-    """Tell the writes of one kind apart. A topic counts once, as its requests depend on the producer's batches."""
+    """Tell the writes of one kind apart. The records that a producer sends in one request are one write."""
     seen: Counter[tuple[str, str]] = Counter()
     found = []
     for each in writes:
-        if each.sink or not seen[each.place]:
-            found.append(each._replace(earlier_count=seen[each.place]))
+        found.append(each._replace(earlier_count=seen[each.place]))
         seen[each.place] += 1
     return tuple(found)
 
@@ -82,7 +81,7 @@ def proposals(records: Sequence[ConsumerRecord], reference: Reference, *, can_ov
     """Yield an early input, and then, if outputs can be overwritten, inputs that no later one seems to overwrite."""
     sources = map(reference.tracer.sources, reference.records)
     traced = sorted({position for each in sources if len(each) == 1 for position in each})
-    first = min(traced, default=0)
+    first = next((each for each in traced if in_place(records, each).has_successor), min(traced, default=0))
     if not (first and can_overwrite):
         yield in_place(records, first)
     if can_overwrite:

@@ -13,6 +13,8 @@ from typing import NamedTuple
 OUTPUTS = {
     "topic": ["bills"],
     "two-topics": ["bills", "mails"],
+    "one-topic-twice": ["bills", "bills"],
+    "filter": ["refunds"],
     "total-in-topic": ["totals"],
     "append": ["POST /bills {event}"],
     "upsert": ["PUT /orders/{id} {status}"],
@@ -28,7 +30,7 @@ RIGHT_COMMITS = ("after-each", "after-batch")
 COMMITS = (*RIGHT_COMMITS, "before", "by-timer", "between-writes")
 RIGHT_HANDLERS = ("retries", "exits", "dead-letter")
 HANDLERS = (*RIGHT_HANDLERS, "skips", "skips-without-commit", "gives-up", "ignores-first", "ignores-last")
-ORDERS = ("one-for-each-key", "by-stage", "by-key", "shuffled", "three-keys")
+ORDERS = ("one-for-each-key", "by-stage", "by-key", "shuffled", "three-keys", "one-key", "rare-key-first")
 _SIZE = 24
 
 
@@ -53,11 +55,11 @@ class Parts(NamedTuple):
 
     @property
     def topics(self):
-        return tuple(each for each in OUTPUTS[self.output] if " " not in each)
+        return tuple(dict.fromkeys(each for each in OUTPUTS[self.output] if " " not in each))
 
     @property
     def has_api(self):
-        return len(self.topics) < len(OUTPUTS[self.output])
+        return any(" " in each for each in OUTPUTS[self.output])
 
 
 def all_programs():
@@ -67,12 +69,15 @@ def all_programs():
 
 
 def events_in(order):
-    key_count = {"one-for-each-key": _SIZE, "three-keys": 3}.get(order, _SIZE // 3)
+    key_count = {"one-for-each-key": _SIZE, "three-keys": 3, "one-key": 1}.get(order, _SIZE // 3)
     keys = [n % key_count for n in range(_SIZE)]
     if order == "by-key":
         keys.sort()
     elif order == "shuffled":
         random.Random(1).shuffle(keys)
+    elif order == "rare-key-first":
+        # These two keys have different partitions.
+        keys = [0] + [2] * (_SIZE - 1)
     return [
         {"event": f"event-{n}", "id": f"order-{key}", "status": f"stage{keys[:n].count(key)}"}
         for n, key in enumerate(keys)
@@ -166,7 +171,7 @@ class Program:
             return
         for write, place in zip(OUTPUTS[self.parts.output], ("first", "last"), strict=False):
             try:
-                await self.write(write, event)
+                await self.write(write, event | {"place": place})
             except OSError:
                 if self.parts.handler != f"ignores-{place}":
                     await self.remove_early_marker(marker)
@@ -193,5 +198,6 @@ class Program:
             total = state.get(key, 0) + 1
             await self.clients.send(write, key.encode(), b"%d" % total)
             state[key] = total
-        else:
-            await self.clients.send(write, key.encode(), json.dumps({"event": event["event"]}).encode())
+        elif write != "refunds" or int(event["event"].removeprefix("event-")) % 6 == 5:
+            value = {"event": event["event"], "place": event["place"]}
+            await self.clients.send(write, key.encode(), json.dumps(value).encode())

@@ -35,10 +35,9 @@ def test_no_right_program_is_accused_and_at_most_one_in_ten_is_undecided():
     codes = Counter()
     for parts in sample([each for each in all_programs() if not each.wrong_count], 30):
         code, report = verdict_of(parts)
-        # A dead letter does not say which total the program should have left.
-        assert code == PASSED or (code, parts.handler, *parts.topics) == (UNDECIDED, "dead-letter", "totals"), (
-            f"{parts}\n{report}"
-        )
+        # A dead letter does not say which total the program should have left, nor what becomes of later updates.
+        is_open = parts.handler == "dead-letter" and parts.output in ("total-in-topic", "insert-or-update")
+        assert code == PASSED or (code == UNDECIDED and is_open), f"{parts}\n{report}"
         codes[code] += 1
     assert 10 * codes[UNDECIDED] <= codes.total()
 
@@ -50,6 +49,9 @@ def test_no_right_program_is_accused_and_at_most_one_in_ten_is_undecided():
         ("upsert after-each skips-without-commit three-keys", "writes-refused: lost"),
         ("marker-then-work after-each retries by-key", "kill -9 (only POST /bills at API, for record 1 of orders)"),
         ("two-appends between-writes retries by-key", "only POST /bills number 2 at API"),
+        ("one-topic-twice after-each ignores-first by-key", "only the write to bills, for record 1"),
+        ("one-topic-twice after-each ignores-last by-key", "only the write number 2 to bills"),
+        ("filter after-each gives-up by-key", "only the write to refunds, for record 6"),
         ("append-and-upsert after-each ignores-last by-stage", "only PUT /orders at API, for record 17 of orders"),
     ],
 )
@@ -57,6 +59,35 @@ def test_a_loss_that_another_write_can_hide_is_found(parts, shown):
     code, report = verdict_of(Parts(*parts.split()))
     assert code == LOST, report
     assert shown in report
+
+
+@pytest.mark.parametrize(
+    ("handler", "expected"),
+    [("retries", PASSED), ("exits", PASSED), ("skips", LOST), ("gives-up", LOST), ("skips-without-commit", UNDECIDED)],
+)
+def test_the_last_input_is_the_witness_for_a_single_row(handler, expected):
+    code, report = verdict_of(Parts("upsert", "after-each", handler, "one-key"))
+    assert code == expected, report
+    assert "the witness is record 24 of orders" in report
+    assert "not tested: a commit of a later input" in report
+
+
+def test_a_row_whose_insert_has_a_dead_letter_is_not_lost():
+    parts = Parts("insert-or-update", "after-each", "dead-letter", "one-key")
+    code, report = verdict_of(parts, scenarios=("writes-refused",))
+    assert code == UNDECIDED, report
+
+
+def test_an_input_that_others_follow_is_preferred_as_the_witness():
+    code, report = verdict_of(Parts("topic", "after-each", "retries", "rare-key-first"))
+    assert code == PASSED, report
+    assert "the witness is record 2 of orders" in report
+    assert "a commit of a later input" not in report
+
+
+def test_the_faults_that_no_commit_gets_are_named():
+    _, report = verdict_of(Parts("topic", "after-each", "retries", "by-key"), scenarios=("commits-held",))
+    assert "not tested: an error or a lost response at the commit of the witness's offset" in report
 
 
 def test_without_a_witness_no_scenario_is_right():
