@@ -22,7 +22,7 @@ from cluster.bucket import names
 from cluster.bucket.bucket import Bucket
 from cluster.config.store import parse_store_url
 from cluster.host.stores import open_bucket
-from cluster.metadata.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
+from cluster.metadata.topic_names import CONSUMER_OFFSETS, REPLAY_LEDGER, SHARE_GROUP_STATE, TRANSACTION_STATE
 from cluster.seams import StoreError
 from tools.backup.backup import back_up
 from tools.backup.bucket_check import Needed, check_topics_are_known, find_losses, needed_by_owner
@@ -34,6 +34,7 @@ from tools.backup.folder import Folder
 from tools.backup.foreign_metadata import ForeignMetadata
 from tools.backup.manifest import BackupError, Manifest, user_partitions, user_topics, utc_text
 from tools.backup.progress import Progress
+from tools.backup.replay_copy import is_ledger_denied
 from tools.backup.restore import ClusterRestore, Restore, RestoreOptions, some_of
 from tools.backup.survey import survey_backup
 from tools.backup.topic_choice import ALL_TOPICS, TopicChoice
@@ -57,6 +58,9 @@ async def backup(
     folder = Folder(path)
     async with _connected(target) as admin, _reporting() as progress:
         await use_current_broker(admin, target.timeout_ms)
+        is_denied = topics.matches(REPLAY_LEDGER) and await is_ledger_denied(admin)
+        if is_denied and not topics.patterns.matches(REPLAY_LEDGER):
+            topics = topics.without_replays()
         foreign = ForeignMetadata(admin, topics.matches)
         manifest, copied_bytes, deleted, left_out = await back_up(
             admin, folder, progress, full=full, skip_offline=skip_offline, foreign=foreign, topics=topics
@@ -71,6 +75,8 @@ async def backup(
     _echo_skipped(folder, manifest)
     if left_out:
         echo(f"left out: {some_of(left_out)}")
+    if is_denied and (manifest.lacks_replays or foreign.omitted):
+        echo(f"the backup lacks what replays may have sent -> grant Read and DescribeConfigs on {REPLAY_LEDGER}")
     if deleted is not None and (gone := deleted.topics - left_out):
         echo(f"the cluster has deleted {some_of(gone)}; the last copy is now the backup in {deleted.path}")
     if deleted is not None and (dropped := deleted.topics & left_out):

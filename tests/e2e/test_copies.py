@@ -12,6 +12,7 @@ import re
 import shlex
 import time
 from contextlib import contextmanager
+from dataclasses import replace
 
 import click
 import pytest
@@ -24,12 +25,15 @@ from cluster.config.store import parse_store_url
 from cluster.host.stores import open_bucket
 from cluster.seams import StoreError
 from tests.e2e.harness import running_cluster, wait_for
+from tests.e2e.test_mirror import Side, with_mirror
 from tests.levels import ALL, LEVEL_VARIABLE
 from tools.backup.bucket_contents import find_cluster, read_contents
+from tools.backup.folder import Folder
 from tools.backup.manifest import BackupError
 from tools.backup.progress import Progress
 from tools.backup.restore import ClusterRestore
 from tools.mirror import switch as switching
+from tools.mirror.follower import Mirror
 
 SEEDS = range(4 if os.environ.get(LEVEL_VARIABLE) == ALL else 1)
 TOPICS = ("orders", "users", "emptied", "jobs", "dlq.jobs", "large", "encoded")
@@ -343,6 +347,57 @@ def test_records_whose_entries_are_lost_wait_for_a_decision_and_hold_no_others_b
     assert sent(copy.run("replay dlq.jobs --in-doubt send")) == letters - known
     assert sent(copy.run("replay dlq.jobs --from 2 --until 3 --in-doubt send --send")) == 1
     assert sent(copy.run("group redrive workers --in-doubt skip")) == sent(copy.run("group redrive workers")) == 0
+
+
+@pytest.mark.parametrize(("make", "has_run"), [(by_backup, False), (by_mirror, True)])
+def test_records_in_doubt_are_in_doubt_in_the_next_copy_too(source, copy, tmp_path, monkeypatch, make, has_run):
+    with running_lab(tmp_path / "between") as between:
+        with monkeypatch.context() as patch:
+            patch.setattr(ClusterRestore, "_restore_replays", lambda _: asyncio.sleep(0))
+            by_backup(source, between)
+        if has_run:
+            between.ask("group redrive workers")
+        write_dead_letters(between, 2)
+        make(between, copy)
+        expected = between.ask("group redrive workers")
+    assert "--in-doubt" in expected[2]
+    assert copy.ask("group redrive workers") == expected
+
+
+def test_a_topic_that_was_created_again_has_nothing_in_doubt_in_a_mirror(source, copy, tmp_path):
+    with running_lab(tmp_path / "between") as between:
+        by_backup(source, between)
+        between.run("topic delete --yes dlq.jobs")
+        between.run("topic create dlq.jobs -p 1 --config errors.deadletterqueue.group.enable=true")
+        write_dead_letters(between, 9)
+        by_mirror(between, copy)
+    assert sent(copy.run("group redrive workers")) == 9
+
+
+def test_a_restore_names_the_replays_that_a_backup_of_an_earlier_release_may_lack(source, copy, tmp_path):
+    for options, is_named in ("", False), ("--exclude-topic _blumfeld_replays", True):
+        source.run(f"backup {tmp_path / 'old'} {options}")
+        with (folder := Folder(tmp_path / "old")).for_writing() as manifest:
+            folder.commit(replace(manifest, lacks_replays=None))
+        assert ("_blumfeld_replays" in copy.run(f"restore {folder.path} --dry-run")) == is_named
+
+
+def test_a_copy_names_the_share_groups_whose_acknowledgements_it_may_lack(source, copy, tmp_path):
+    source.run(f"backup {tmp_path / 'all'}")
+    assert "acknowledged: workers" in copy.run(f"restore {tmp_path / 'all'} --dry-run")
+    for options, is_named in ("--topic orders", False), ("--group workers", True):
+        code, _, errors = copy.ask(f"mirror --from {source.cluster.bootstrap} --switch {options}")
+        assert (code, "acknowledged: workers" in errors) == (0, is_named)
+
+
+def by_force(source, copy):
+    with_mirror(Side(source.cluster, None), Side(copy.cluster, None), "*", Mirror.copy_replays)
+    return by_mirror(source, copy, "--force")
+
+
+@pytest.mark.parametrize("make", [by_two_backups, by_force])
+def test_a_copy_of_different_times_names_the_topics_whose_replays_may_be_lost(source, copy, make):
+    assert "replays of dlq.jobs, orders may" in make(source, copy)
 
 
 def test_a_topic_that_is_created_again_in_a_copy_has_nothing_sent(source, copy):

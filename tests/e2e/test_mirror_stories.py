@@ -27,6 +27,7 @@ from tests.e2e.mirroring import batches
 from tests.e2e.test_mirror import command, copy, side
 from tests.unit.broker.api.guards.guarded import entry
 from tools.backup.calls import BackupAdmin
+from tools.backup.folder import Folder
 from tools.backup.patterns import Patterns
 from tools.mirror import switch as switching
 from tools.mirror.errors import MirrorError
@@ -339,3 +340,26 @@ def test_replays_that_the_user_may_not_read_leave_the_copied_records_in_doubt(gu
     assert (result.exit_code, "--in-doubt" in result.output) == (0, True), result.output
     new.fill("target")
     assert "--in-doubt" in blumfeld("replay", "replayed", "--to", "target", "-b", new.servers).stderr
+
+
+def test_replays_that_the_user_may_not_describe_are_named(guarded, new):
+    guarded.fill("unnoted")
+    assert "_blumfeld_replays" not in command(guarded, new, "--dry-run").output
+    guarded.admin.create_acls([right("_blumfeld_replays")])
+    wait_for(lambda: guarded.admin.describe_acls() or None, "the ACL")
+    for step in ("--dry-run", "--switch"):
+        result = command(guarded, new, step, "--skip-acls")
+        assert (result.exit_code, "describe _blumfeld_replays" in result.output) == (0, True), result.output
+
+
+@pytest.mark.parametrize("granted", ["DESCRIBE_CONFIGS", "READ", "DESCRIBE DESCRIBE_CONFIGS"])
+def test_a_backup_of_chosen_topics_needs_no_right_on_the_replays(guarded, tmp_path, granted):
+    guarded.fill("chosen")
+    guarded.fill("_blumfeld_replays")
+    operations = [AclOperation[name] for name in granted.split()]
+    guarded.admin.create_acls([entry("ANONYMOUS", it, AclResourceType.TOPIC, "_blumfeld_replays") for it in operations])
+    wait_for(lambda: len(guarded.admin.describe_acls()) == len(operations) or None, "the ACLs")
+    output = blumfeld("backup", str(tmp_path), "--topic", "chosen", "-b", guarded.servers).stdout
+    assert "left out: _blumfeld_replays" in output
+    with Folder(tmp_path).for_reading() as manifest:
+        assert manifest.lacks_replays

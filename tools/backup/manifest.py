@@ -91,7 +91,8 @@ class Manifest:
     #: The partitions that lack records which a group has yet to read, because they were deleted during the run.
     overtaken: frozenset[TopicPartition] = frozenset()
     #: Whether the cluster had a replay ledger that is left out, or that is older than the other topics.
-    lacks_replays: bool = False
+    #: None in the backups of releases before 0.10.0.
+    lacks_replays: bool | None = False
     #: The topic configs whose defaults come from the brokers' files, which the metadata lacks.
     file_defaults: Mapping[str, str] = field(default_factory=dict)
 
@@ -217,7 +218,7 @@ def _manifest(content: Any) -> Manifest:
         groups={_typed(item["group_id"], str): _group(item) for item in content["groups"]},
         skipped=_partitions(content.get("skipped", ())),
         overtaken=_partitions(content.get("overtaken", ())),
-        lacks_replays=_typed(content.get("lacks_replays", False), bool),
+        lacks_replays=None if content.get("lacks_replays") is None else _typed(content["lacks_replays"], bool),
         file_defaults={key: _typed(it, str) for key, it in _typed(content.get("file_defaults", {}), dict).items()},
     )
 

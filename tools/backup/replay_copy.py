@@ -4,9 +4,10 @@ A copy has another topic id and other leader epochs than its original, and the e
 """
 
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from contextlib import suppress
 from typing import Final, NamedTuple
 
-from client.admin.admin import Admin, NewTopic
+from client.admin.admin import Admin, ConfigResource, NewTopic, ResourceType
 from client.admin.topic_defaults import with_safe_min_isr
 from client.offsets import EARLIEST, LATEST
 from cluster.errors import ErrorCode, KafkaError
@@ -22,11 +23,12 @@ from tools.backup.records import RecordReader
 from tools.backup.replay_entries import (
     FORMER_IDS,
     LOST_UNTIL,
+    UNTRANSLATED,
     BlockKey,
+    LedgerEntries,
     decode_number,
     encode_number,
     noted_offsets,
-    parse_block_key,
     topic_prefix,
     translate,
 )
@@ -50,15 +52,15 @@ class LedgerReader:
     def __init__(self, admin: BackupAdmin) -> None:
         self._admin = admin
         self._reader: RecordReader | None = None
-        self._entries: dict[bytes, bytes] = {}
+        self._entries = LedgerEntries()
 
-    async def read(self, topic_id: Uuid) -> Mapping[bytes, bytes]:
+    async def read(self, topic_id: Uuid) -> LedgerEntries:
         """Raises BackupError and KafkaError."""
         reader, self._reader = self._reader, None
         if reader is None or reader.topic_id != topic_id:
-            reader, self._entries = RecordReader(self._admin, LEDGER_PARTITION, topic_id), {}
+            reader, self._entries = RecordReader(self._admin, LEDGER_PARTITION, topic_id), LedgerEntries()
         async for record in reader.read():
-            self._entries[record.key or b""] = record.value or b""
+            self._entries.add(record)
         self._reader = reader
         return self._entries
 
@@ -76,22 +78,31 @@ class ReplayCopy:
         #: The blocks of each partition that need no further translation, by the ids of the ledger and the copy.
         self._done: dict[tuple[Uuid, Uuid, int], dict[BlockKey, int]] = {}
 
-    async def write(self, entries: Mapping[bytes, bytes], topics: Sequence[CopiedTopic], lost_until_ms: int) -> None:
-        """Translate the original's `entries`, which may lack sendings until `lost_until_ms`.
+    async def write(self, ledger: LedgerEntries, topics: Sequence[CopiedTopic], lost_until_ms: int) -> None:
+        """Translate the original's `ledger`, which may lack sendings until `lost_until_ms`.
 
         Raises BackupError and KafkaError.
         """
         await create_ledger(self._destination)
         ledger_id = (await self._destination.wait_for_topic(REPLAY_LEDGER)).topic_id
-        blocks: dict[tuple[bytes, int], dict[BlockKey, int]] = {}
-        for key, value in entries.items():
-            if (parsed := parse_block_key(key)) is not None and (bits := decode_number(value)):
-                blocks.setdefault((parsed.prefix, parsed.partition), {})[parsed] = bits
-        present, wanted, done = await self._ledger.read(ledger_id), {}, {}
+        entries, blocks = ledger.values, ledger.blocks()
+        present, wanted, timestamps, done = (await self._ledger.read(ledger_id)).values, {}, {}, {}
         for original, copy_id in topics:
             old, new = topic_prefix(original.name, original.topic_id), topic_prefix(original.name, copy_id)
+            by_partition, namesakes = dict[int, dict[BlockKey, int]](), {}
+            for block, bits in blocks.get(original.name, {}).items():
+                if block.prefix == old:
+                    by_partition.setdefault(block.partition, {})[block] = bits
+                elif block.prefix != new:
+                    namesakes[block.encode()] = bits
+            if namesakes and (entries.get(old + UNTRANSLATED) or not (by_partition or old + FORMER_IDS in entries)):
+                # The original may itself be an untranslated copy. Only records older than these entries are in doubt.
+                for key, bits in namesakes.items():
+                    wanted[key] = encode_number(bits | decode_number(present.get(key)))
+                    timestamps[key] = ledger.timestamps[key]
+                wanted[new + UNTRANSLATED] = encode_number(1)
             for number in range(len(original.partitions)):
-                own, place = blocks.get((old, number)), (ledger_id, copy_id, number)
+                own, place = by_partition.get(number), (ledger_id, copy_id, number)
                 if own is not None and own != self._done.get(place):
                     translated, is_whole = await self._translate(TopicPartition(original.name, number), copy_id, own)
                     for block, bits in translated:
@@ -103,7 +114,11 @@ class ReplayCopy:
             former = {*entries.get(old + FORMER_IDS, b"").split(), *present.get(new + FORMER_IDS, b"").split()}
             wanted[new + FORMER_IDS] = b" ".join(sorted({format_uuid(original.topic_id).encode(), *former}))
         now_ms = self._destination.cluster.clock.wall_ms()
-        records = [NewRecord(key, value, now_ms) for key, value in wanted.items() if value != present.get(key, b"")]
+        records = [
+            NewRecord(key, value, timestamps.get(key, now_ms))
+            for key, value in wanted.items()
+            if value != present.get(key, b"")
+        ]
         for start in range(0, len(records), _ENTRIES_PER_BATCH):
             batch = build_batch(records[start : start + _ENTRIES_PER_BATCH])
             await self._destination.append_batch(LEDGER_PARTITION, ledger_id, batch)
@@ -150,6 +165,27 @@ async def read_epochs(admin: BackupAdmin, key: TopicPartition, topic_id: Uuid, o
         return []
     first, last = await epoch_at(offsets[0]), await epoch_at(offsets[-1])
     return [EpochStart(first, offsets[0]), *await changes(offsets[0], first, offsets[-1], last)]
+
+
+def describe_uneven_replays(topics: str) -> str:
+    return (
+        f"replays of {topics} may count records as sent whose output is lost, or send records again -> check their "
+        "destinations; Send again in the console repeats a record"
+    )
+
+
+async def is_ledger_denied(admin: BackupAdmin) -> bool:
+    """Return whether this user lacks a right to back up the ledger, which need not exist. Raises KafkaError."""
+    topic = (await admin.describe_topics([REPLAY_LEDGER]))[REPLAY_LEDGER]
+    if isinstance(topic, KafkaError):
+        return topic.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED
+    configs = await admin.describe_configs([ConfigResource(ResourceType.TOPIC, REPLAY_LEDGER)])
+    codes: list[int] = [each.code for each in configs.values() if isinstance(each, KafkaError)]
+    # The backup itself reports a ledger that is offline.
+    with suppress(KafkaError):
+        fetched = await admin.fetch_many([(LEDGER_PARTITION, topic.topic_id, 0, -1)], max_bytes=1)
+        codes += [each.error_code for each in fetched.values()]
+    return ErrorCode.TOPIC_AUTHORIZATION_FAILED in codes
 
 
 async def create_ledger(admin: Admin) -> None:

@@ -19,6 +19,7 @@ from typing import Final, NamedTuple
 
 from cluster.ids import Uuid, format_uuid
 from cluster.metadata.remote_log import EpochStart
+from cluster.records.record import Record
 
 BLOCK_OFFSETS: Final = 4096
 NO_EPOCH: Final = b""
@@ -43,6 +44,26 @@ class BlockKey(NamedTuple):
 
     def encode(self) -> bytes:
         return (b"%s%s/%d/%d/%s" % self).removesuffix(b"/")
+
+
+class LedgerEntries:
+    """The newest value of each key, and its timestamp."""
+
+    def __init__(self) -> None:
+        self.values: dict[bytes, bytes] = {}
+        self.timestamps: dict[bytes, int] = {}
+
+    def add(self, record: Record) -> None:
+        key = record.key or b""
+        self.values[key], self.timestamps[key] = record.value or b"", record.timestamp
+
+    def blocks(self) -> dict[str, dict[BlockKey, int]]:
+        """Return the blocks that have bits, by the name of their source."""
+        found: dict[str, dict[BlockKey, int]] = {}
+        for key, value in self.values.items():
+            if (block := parse_block_key(key)) is not None and (bits := decode_number(value)):
+                found.setdefault(key.partition(b"/")[0].decode(errors="replace"), {})[block] = bits
+        return found
 
 
 def parse_block_key(key: bytes) -> BlockKey | None:

@@ -25,7 +25,7 @@ from cluster.metadata.commands import UserCredential
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.mirroring import MIRROR_PARTITIONS, MIRROR_SOURCE, MIRROR_SWITCH
 from cluster.metadata.remote_log import COPIES_MARK, UNFINISHED_RESTORE, EpochStart
-from cluster.metadata.topic_names import REPLAY_LEDGER, SCHEMAS
+from cluster.metadata.topic_names import REPLAY_LEDGER, SCHEMAS, TRANSACTION_STATE
 from cluster.records.batch import iterate_batches
 from tools.backup.calls import BackupAdmin
 from tools.backup.folder import Folder
@@ -34,7 +34,8 @@ from tools.backup.log_restore import restore_log
 from tools.backup.manifest import BackupError, GroupOffsets, Manifest, only_topics, user_partitions, user_topics
 from tools.backup.progress import Progress, work_through
 from tools.backup.records import CommittedRecords
-from tools.backup.replay_copy import LEDGER_PARTITION, CopiedTopic, LedgerReader, ReplayCopy
+from tools.backup.replay_copy import LEDGER_PARTITION, CopiedTopic, LedgerReader, ReplayCopy, describe_uneven_replays
+from tools.backup.replay_entries import LedgerEntries
 from tools.backup.survey import LogSurvey, survey_backup
 
 T = TypeVar("T")
@@ -96,8 +97,8 @@ class ClusterRestore(ABC):
         #: After `prepare`, a sentence for each partition that lacks records.
         self.losses: dict[TopicPartition, str] = {}
         #: The entries of the source's replay ledger, and whether some may be missing.
-        self._replays: dict[bytes, bytes] = {}
-        self._lacks_replays = manifest.lacks_replays or LEDGER_PARTITION in manifest.skipped
+        self._replays = LedgerEntries()
+        self._lacks_replays = bool(manifest.lacks_replays) or LEDGER_PARTITION in manifest.skipped
         #: The ways in which the restored cluster differs from the backup, as sentences.
         self.notes: list[str] = []
 
@@ -121,6 +122,8 @@ class ClusterRestore(ABC):
         self._surveys = await self._survey()
         await self._read_replays()
         self._note_expired_topics()
+        ends = {name: self._manifest.partitions[key].end_offset for key, name in user_partitions(self._source)}
+        self.notes += redelivery_notes(self._manifest.groups, ends)
         await self._check_target()
 
     async def write(self) -> None:
@@ -353,7 +356,20 @@ class ClusterRestore(ABC):
             key, committed = TopicIdPartition(topic_id, LEDGER_PARTITION.partition), CommittedRecords()
             async for data in self._ledger_batches(key):
                 for position, header in iterate_batches(data):
-                    self._replays |= {it.key or b"": it.value or b"" for it in committed.add(data, header, position)}
+                    for record in committed.add(data, header, position):
+                        self._replays.add(record)
+        # Every replay uses a transaction.
+        elif self._manifest.lacks_replays is None and TRANSACTION_STATE in self._whole_manifest.metadata.topic_ids:
+            self.notes.append(
+                f"this backup is of an earlier release, and has no {REPLAY_LEDGER}. If --topic or --exclude-topic left "
+                "that topic out, `replay` and `group redrive` send everything again -> preview their first runs"
+            )
+        if self._options.adds_topics:
+            replayed = set(self._replays.blocks())
+            if (ledger := self._target.topic(REPLAY_LEDGER)) is not None:
+                replayed.update((await LedgerReader(self._admin).read(ledger.topic_id)).blocks())
+            if replayed:
+                self.notes.append(describe_uneven_replays(some_of(replayed)))
         self._lacks_replays |= LEDGER_PARTITION in self.losses
         if self._lacks_replays:
             self.notes.append(
@@ -367,7 +383,7 @@ class ClusterRestore(ABC):
 
         copy = ReplayCopy(self._admin, original_epochs, self.losses)
         topics = [CopiedTopic(each, self._created[each.name].topic_id) for each in user_topics(self._source)]
-        if self._replays or self._lacks_replays:
+        if self._replays.values or self._lacks_replays:
             await copy.write(self._replays, topics, self._admin.cluster.clock.wall_ms() if self._lacks_replays else 0)
         # The first restore may have brought later entries for the topics that are added now.
         if (ledger := self._target.topic(REPLAY_LEDGER)) is not None:
@@ -422,6 +438,17 @@ class Restore(ClusterRestore):
         for data, batches in self._folder.read(self._whole_manifest.partitions[key], LEDGER_PARTITION):
             for position, header in batches:
                 yield data[position : position + header.size]
+
+
+def redelivery_notes(groups: Mapping[str, GroupOffsets], ends: Mapping[TopicPartition, int]) -> list[str]:
+    """No request sets a share group's state above its start offset, so no copy has that state."""
+    unfinished = {
+        name
+        for name, group in groups.items()
+        if group.is_share and any(at.offset < ends.get(key, 0) for key, at in group.offsets.items())
+    }
+    note = "these share groups get all records from their start offsets on, also any that they have acknowledged"
+    return [f"{note}: {some_of(unfinished)}"] if unfinished else []
 
 
 def in_requests(topics: Sequence[NewTopic]) -> Iterator[list[NewTopic]]:

@@ -17,6 +17,9 @@ class TopicChoice(NamedTuple):
         """The replay ledger describes the records of all topics, so only its own name excludes it."""
         return name not in self.patterns.excluded if name == REPLAY_LEDGER else self.patterns.matches(name)
 
+    def without_replays(self) -> "TopicChoice":
+        return self._replace(patterns=self.patterns._replace(excluded=(*self.patterns.excluded, REPLAY_LEDGER)))
+
     def left_out(self, metadata: MetadataImage) -> set[str]:
         """A topic that only asks for tiering, or has stopped its uploads, does not count as tiered."""
         return {

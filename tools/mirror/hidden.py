@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import Final
 
 from cluster.errors import ErrorCode, KafkaError
-from cluster.metadata.topic_names import CONSUMER_OFFSETS, SCHEMAS
+from cluster.metadata.topic_names import CONSUMER_OFFSETS, REPLAY_LEDGER, SCHEMAS
 from tools.backup.calls import BackupAdmin
 from tools.mirror.options import MirrorOptions
 
@@ -25,6 +25,11 @@ async def find_hidden(
         found = (await source.describe_topics([topic]))[topic]
         return isinstance(found, KafkaError) and found.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED
 
+    if await is_denied(REPLAY_LEDGER):
+        note(
+            f"this user may not describe {REPLAY_LEDGER} at the source, so what `blumfeld replay` or `group redrive` "
+            "has sent there counts as unsent here -> if you have used them, grant Read on that topic before the switch"
+        )
     hidden = []
     if not options.skip_schemas and await is_denied(SCHEMAS):
         sentence = (

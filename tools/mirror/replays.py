@@ -1,6 +1,6 @@
 """Merges the source's replay ledger into that of the destination, which stays writable for the topics in use there."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from typing import Final
 
 from cluster.errors import ErrorCode, KafkaError
@@ -11,6 +11,7 @@ from cluster.metadata.remote_log import EpochStart
 from cluster.metadata.topic_names import REPLAY_LEDGER
 from tools.backup.calls import BackupAdmin
 from tools.backup.replay_copy import CopiedTopic, LedgerReader, ReplayCopy, read_epochs
+from tools.backup.replay_entries import LedgerEntries
 from tools.mirror.errors import at_source
 
 #: The time until which entries are missing is rounded up to this, so that not every round writes it.
@@ -33,7 +34,7 @@ class MirroredReplays:
         # Releases before 0.10.0 have mirrored the ledger like any topic. It takes entries once it is switched.
         if is_read_only((await self._destination.export_metadata())[1].mirror_state(REPLAY_LEDGER)):
             return
-        entries: Mapping[bytes, bytes] = {}
+        entries = LedgerEntries()
         self._image, lost_until_ms = source, 0
         try:
             with at_source():

@@ -19,7 +19,8 @@ from cluster.metadata.topic_names import CONSUMER_OFFSETS, REPLAY_LEDGER
 from tools.backup.calls import BackupAdmin
 from tools.backup.manifest import GroupOffsets, user_topics
 from tools.backup.progress import work_through
-from tools.backup.restore import PRODUCER_ID_MARGIN, raise_first, some_of
+from tools.backup.replay_copy import LedgerReader, describe_uneven_replays
+from tools.backup.restore import PRODUCER_ID_MARGIN, raise_first, redelivery_notes, some_of
 from tools.backup.survey import PRODUCER_ID_MAX, LogSurvey
 from tools.mirror.checkpoints import read_checkpoints
 from tools.mirror.errors import MirrorError, at_source, describe_failure
@@ -154,6 +155,10 @@ async def _report_unverified(
             report(f"{unreadable} are corrupt or missing -> see blumfeld cluster status")
         if given_up := await _given_up(destination, {each.name for each in topics}):
             report(f"{given_up} were given up here, so their records are missing")
+    with suppress(KafkaError):
+        ledger = (await destination.export_metadata())[1].topic(REPLAY_LEDGER)
+        if ledger is not None and (replayed := (await LedgerReader(destination).read(ledger.topic_id)).blocks()):
+            report(describe_uneven_replays(some_of(set(replayed))))
     for each in topics:
         if any(uncompared_below(written, each.topic_id, number) for number in range(len(each.partitions))):
             report(f"{each.name} may have keys that the source has deleted")
@@ -244,6 +249,8 @@ async def _complete_copy(mirror: Mirror) -> tuple[_Offsets, _Producers, int]:
     await mirror.groups.write(groups, mirror.partitions, groups)
     if mirror.groups.refusals:
         raise MirrorError("\n".join(mirror.groups.refusals))
+    for note in redelivery_notes(groups, ends):
+        mirror.note(note)
     await _check_stopped(mirror, ends)
     return ends, producers, len(groups)
 
