@@ -136,7 +136,7 @@ class ReplicationParts:
             followers_serve_reads=process.properties.string("replica.selector.class") == RACK_AWARE,
         )
         leader_streams.watch(self.failover)
-        leader_streams.on_closed = self.peers.on_stream_closed
+        leader_streams.on_opened, leader_streams.on_closed = self.peers.on_stream_opened, self.peers.on_stream_closed
         return IsrUpdater(
             broker_id=config.node_id,
             replicas=replicas,

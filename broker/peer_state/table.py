@@ -35,7 +35,7 @@ class _Broker:
     is_down: bool | None = None
     #: When the first of the calls began that have all failed while the broker was unfenced.
     failing_since_ms: int | None = None
-    #: When the broker closed its stream, unless it has responded since.
+    #: When the broker closed its stream, unless it has responded or opened another since.
     hung_up_ms: int | None = None
 
     @property
@@ -152,6 +152,10 @@ class PeerTable:
                 row.failing_since_ms = None
             elif row.failing_since_ms is None:
                 row.failing_since_ms = asked_ms
+
+    def on_stream_opened(self, broker_id: int) -> None:
+        if (row := self._brokers.get(broker_id)) is not None:
+            row.hung_up_ms = None
 
     def on_stream_closed(self, broker_id: int) -> None:
         """A follower's stream has ended. After a silence that is no evidence, as either side may have timed out."""

@@ -126,6 +126,7 @@ def test_the_last_node_alive_goes_on_with_acks_1(tmp_path):
         ("respond close respond fail", False),
         ("respond wait close fail", False),
         ("respond stall close fail", False),
+        ("respond close open fail", False),
         ("respond fail", False),
     ],
 )
@@ -134,6 +135,7 @@ def test_silent_followers_are_dead_only_if_they_closed_their_streams_within_the_
     peers, clock = leader.peers, leader.clock
     actions = {
         "respond": lambda broker: peers.on_response(broker, clock.now_ms(), WALL_MS, 10),
+        "open": lambda broker: peers.on_stream_opened(broker.broker_id),
         "close": lambda broker: peers.on_stream_closed(broker.broker_id),
         "fail": lambda broker: peers.on_failure(broker, clock.now_ms(), is_port_closed=False),
         "wait": lambda _: leader.run(LEASE_MS // 2),
