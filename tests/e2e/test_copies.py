@@ -249,7 +249,7 @@ async def point_ms(store):
 @pytest.fixture(scope="module", params=SEEDS)
 def source(request, tmp_path_factory):
     rng = random.Random(request.param)
-    settings = {"blumfeld.remote.copied.topics": ",".join(TOPICS), "blumfeld.remote.upload.max.lag.ms": "2000"}
+    settings = {"blumfeld.remote.upload.max.lag.ms": "2000"}
     settings["log.retention.hours"] = str(rng.randrange(200, 900))
     with running_lab(tmp_path_factory.mktemp("source"), **settings) as lab:
         create_topics_and_rights(lab, rng)
@@ -261,6 +261,9 @@ def source(request, tmp_path_factory):
             lab.run(f"replay orders --to large --field cents={rng.randrange(4)} --send")
             if not is_last:
                 lab.run("topic compact users")
+                # A snapshot from before the compaction would keep the old values of keys.
+                with (lab.cluster.local.directory / "node-1" / "server.properties").open("a") as file:
+                    file.write(f"blumfeld.remote.copied.topics={','.join(TOPICS)}\n")
                 lab.restart()
         lab.run("topic clear emptied")
         lab.run(f"topic delete-records orders -p 0 --before {rng.randint(1, 3)}")
