@@ -9,8 +9,10 @@ from types import SimpleNamespace
 from broker.requests.responses import await_response
 from client.admin.admin import ConfigEntry, ConfigSource
 from client.config import client_config
+from client.errors import failure
 from client.network.client import Cluster
 from client.offsets import LATEST, OffsetAndTimestamp
+from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition, Uuid
 from cluster.metadata.image import TopicImage
 from cluster.records.batch import iterate_batches, stamp
@@ -95,6 +97,10 @@ class Rig(BackupAdmin):
 
     async def given_up_offsets(self):
         return self.given_up
+
+    async def describe_topics(self, names):
+        """Only the replay ledger is asked for."""
+        return {name: failure(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, name) for name in names}
 
     async def list_groups(self):
         return []
