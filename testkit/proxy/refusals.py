@@ -20,7 +20,14 @@ _PARTITION: Final = ("NOT_LEADER_OR_FOLLOWER", "KAFKA_STORAGE_ERROR", "TOPIC_AUT
 AFTER_WRITE: Final = ("REQUEST_TIMED_OUT", "NOT_ENOUGH_REPLICAS_AFTER_APPEND")
 #: The first error of each API is its default.
 ERRORS: Final[dict[str, tuple[str, ...]]] = {
-    "Produce": ("NOT_ENOUGH_REPLICAS", *_PARTITION, "MESSAGE_TOO_LARGE", "INVALID_RECORD", *AFTER_WRITE),
+    "Produce": (
+        "NOT_ENOUGH_REPLICAS",
+        *_PARTITION,
+        "MESSAGE_TOO_LARGE",
+        "INVALID_RECORD",
+        "UNKNOWN_SERVER_ERROR",
+        *AFTER_WRITE,
+    ),
     "Fetch": _PARTITION,
     **dict.fromkeys(("OffsetCommit", "TxnOffsetCommit"), (*_GROUP, "TOPIC_AUTHORIZATION_FAILED")),
     **dict.fromkeys(("JoinGroup", "ConsumerGroupHeartbeat"), _GROUP),

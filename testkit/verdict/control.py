@@ -78,6 +78,9 @@ class Controls:
                 return finding
             reason = f"{finding.reason}, as in a run without the dead-lettered inputs"
             return Finding(Verdict.UNDECIDED, f"{reason} -> give each input a key of its own")
+        if self.reference.tracer.with_shared_ids(absent):
+            # The control run may also lack an input that has no dead letter.
+            return finding
         reference = replace(self.reference, superseded=[each for each in outputs if each.topic == CHECK])
         again = compare(reference, trial.outputs, trial.traffic.read_topics)
         return conclude(again, unfired=trial.unfired) if again.is_whole else finding

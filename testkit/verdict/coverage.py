@@ -10,7 +10,6 @@ from testkit.verdict.plan import Plan
 from testkit.verdict.reference import Reference
 from testkit.verdict.report import Result
 from testkit.verdict.sinks import SinkUse
-from testkit.verdict.witness import Witness
 
 
 def untested(
@@ -47,16 +46,6 @@ def uncompared_topics(plan: Plan, ignored: Collection[str]) -> list[str]:
     return [f"any record in {', '.join(topics)}, {reason}"] if topics else []
 
 
-def untested_at_commits(plan: Plan, witness: Witness | None) -> list[str]:
-    """The table of faults has no row for the commit: scenarios only hold commits, and crash at them."""
-    if plan.drive or witness is None:
-        return []
-    lines = ["an error or a lost response at the commit of the witness's offset"]
-    if not witness.has_successor:
-        lines.append("a commit of a later input before the witness is done -> give each input a key of its own")
-    return lines
-
-
 def untested_at_sinks(plan: Plan, uses: Mapping[str, SinkUse]) -> list[str]:
     """Return the kinds of faults that a sink cannot get. `uses` has the sinks that the program uses without faults."""
     lines = []
@@ -91,6 +80,10 @@ def _unchecked_output(plan: Plan, reference: Reference) -> list[str]:
         lines.append(f"losses that also happen without faults, as no output repeats an id of {topics}")
     elif not plan.every_input and (absent := tracer.account(reference.records).absent):
         lines.append(f"whether {count(len(absent), 'input')} without any output may be dropped -> pass --every-input")
+    if any(tracer.with_shared_ids(tracer.sources(each)) for each in reference.records):
+        lines.append("losses that also happen without faults, where input topics have the same ids")
+    if topics := ", ".join(sorted(reference.fields.keys() - reference.known_fields.keys())):
+        lines.append(f"any field of {topics} that appears only after a fault")
     uncompared = {topic: names for topic in reference.fields if (names := reference.uncompared_fields(topic))}
     return lines + [_fields_text(names, topic) for topic, names in uncompared.items()]
 

@@ -1,4 +1,4 @@
-"""The table of a witness's writes and the kinds of faults. Each cell is a trial, and an empty cell is not tested.
+"""The table of faults for a witness's writes and its commit. Each cell is a trial, and an empty cell is not tested.
 
 In such a trial no other input is in work. So the fault hits the witness, and no doubled input can make up for its loss.
 """
@@ -7,8 +7,10 @@ import itertools
 import signal
 from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
+from cluster.ids import TopicPartition
+from testkit.proxy.calls import Call
 from testkit.proxy.rules import Fault
 from testkit.proxy.sink_relay import SinkFault
 from testkit.proxy.sink_requests import Request
@@ -17,11 +19,16 @@ from testkit.verdict.judge import difference
 from testkit.verdict.report import Result
 from testkit.verdict.scenarios import REFUSAL, Action, crash, feed_until_fired
 from testkit.verdict.sinks import kind_of
-from testkit.verdict.trial import REACTION_S, Aim, Profile, Trial
+from testkit.verdict.trial import PATIENCE_S, REACTION_S, Aim, Profile, Trial
 from testkit.verdict.witness import Witness, Write
 
 #: The columns of the table, by the scenario that runs them.
 ACTIONS: Final[dict[str, Action]] = {"writes-held": "hold", "writes-refused": "refuse", "ack-lost": "lose-response"}
+#: The scenario that runs the row of the commit.
+COMMIT_SCENARIO: Final = "commits-held"
+#: Libraries retry neither error. After the usual refusal, librdkafka would also fail the next write to the topic.
+_SINGLE_REFUSAL: Final = "UNKNOWN_SERVER_ERROR"
+_COMMIT_REFUSAL: Final = "GROUP_AUTHORIZATION_FAILED"
 _WRITES_MAX: Final = 12
 #: The share of --hold for which a single write fails.
 _ERROR_SHARE: Final = 1 / 4
@@ -34,12 +41,27 @@ _TOO_MANY: Final = f"as only {_WRITES_MAX} writes get faults of their own"
 RunTrial = Callable[[Aim, Witness | None], Awaitable[tuple[Result, Trial]]]
 
 
+class CommitFault(NamedTuple):
+    """The words for a cell in the row of the commit: as an empty cell, and in the report of a failure."""
+
+    name: str
+    what: str
+
+
+COMMIT_FAULTS: Final = {
+    "hold": CommitFault("a crash", "an offset commit gets no response, then kill -9"),
+    "refuse": CommitFault("an error", "an offset commit is refused"),
+    "lose-response": CommitFault("a lost response", "an offset commit is stored, and its response lost"),
+}
+
+
 class FaultTable:
     """The planner of the trials for single writes, and the record of the cells that have stayed empty."""
 
     def __init__(self) -> None:
         #: The scenarios of the empty cells, by their write and the reason.
         self._empty: dict[tuple[Write, str], list[str]] = {}
+        self._empty_at_commit = dict(COMMIT_FAULTS)
 
     async def run_column(self, name: str, controls: Controls, earlier: Sequence[Trial], run: RunTrial) -> list[Result]:
         """Fill the cells that the scenario's `earlier` trials have left, until a result needs attention."""
@@ -54,6 +76,33 @@ class FaultTable:
             if reason:
                 self._empty.setdefault((write, reason), []).append(name)
         return results
+
+    async def run_commit_row(self, controls: Controls, earlier: Sequence[Trial], run: RunTrial) -> list[Result]:
+        """Fill the cells of the main witness's commit, if the program commits that input at once."""
+        profile = controls.profile
+        # Among distinct records, no doubled input can have made up for the witness.
+        if controls.reference.is_distinct and any(each.has_held_commit_of_witness for each in earlier):
+            self._empty_at_commit.pop("hold", None)
+        if profile.needs_stop or profile.pause_s > PATIENCE_S:
+            # Each cell would have to wait for a periodic commit.
+            return []
+        results = []
+        for action in list(self._empty_at_commit):
+            result, trial = await run(Aim(at_commit=action), profile.witness)
+            results.append(result)
+            if trial.has_hit_witness:
+                del self._empty_at_commit[action]
+            if result.needs_attention or not trial.has_hit_witness:
+                break
+        return results
+
+    def untested_at_commit(self, witness: Witness) -> list[str]:
+        lines = []
+        if names := ", ".join(each.name for each in self._empty_at_commit.values()):
+            lines.append(f"{names} at the commit of the witness")
+        if not witness.has_successor:
+            lines.append("a commit of a later input before the witness is done -> give each input a key of its own")
+        return lines
 
     def untested(self) -> list[str]:
         groups: dict[tuple[str, str], list[str]] = {}
@@ -136,6 +185,29 @@ async def hit_one_write(action: Action, trial: Trial) -> None:
         await _await_remaining_writes(trial, witness.writes[witness.writes.index(write) :])
 
 
+async def hit_the_commit(trial: Trial) -> None:
+    """Inject a fault at the first commit that covers the witness, which is the next input."""
+    action, record = trial.aim.at_commit, trial.unfed[0]
+    key = TopicPartition(record.topic, record.partition)
+    api, offset = trial.profile.commit_api, trial.ends[key]
+
+    def is_other_commit(call: Call) -> bool:
+        return call.api == api and not any(
+            (topic, each.partition_index) == key and each.committed_offset > offset
+            for topic, entry in call.entries
+            for each in entry.partitions
+        )
+
+    await trial.start()
+    trial.stage.proxy.is_exempt = is_other_commit
+    error = _COMMIT_REFUSAL if action == "refuse" else ""
+    fault = trial.add_fault(action, api, count=int(action != "hold"), error=error)
+    await trial.feed(0)
+    trial.has_hit_witness = await trial.until(lambda: fault.fired, trial.work_s, restarts=True)
+    await (crash(trial) if action == "hold" else trial.until(lambda: False, REACTION_S))
+    trial.end_faults()
+
+
 def _filled_by(trial: Trial) -> set[Write]:
     """Return the writes of the main witness that have got their errors in another trial of the scenario."""
     main = trial.profile.witness
@@ -160,7 +232,7 @@ def _add_fault(trial: Trial, action: Action, write: Write, witness: Witness | No
     has_next = witness is not None and write._replace(earlier_count=write.earlier_count + 1) in witness.writes
     count = int(has_next or action == "lose-response")
     if not write.sink:
-        error = REFUSAL if action == "refuse" else ""
+        error = (_SINGLE_REFUSAL if has_next else REFUSAL) if action == "refuse" else ""
         return trial.add_fault(action, "Produce", topic=write.kind, count=count, after=write.earlier_count, error=error)
     numbers = itertools.count()
 

@@ -91,7 +91,9 @@ def compare(
         reason = f"nothing is missing, but the reference lacks {count(len(extra), 'record')}"
         advice = f"if they are dead letters, pass --dead-letter {extra[0].topic}; else use --totals or --check"
         return Finding(Verdict.UNDECIDED, _describe_changes(reference, extra) or f"{reason} -> {advice}", extra)
-    if not (doubled and exactly_once) and (changes := _unnamed_changes(reference, found, missing)):
+    if not (doubled and exactly_once) and (
+        changes := _unnamed_changes(reference, found, missing) or _added_fields(reference, found, unknown)
+    ):
         return changes
     remarks = [
         f"{len(doubled)} written again" if doubled else "",
@@ -125,6 +127,8 @@ def _judge_missing(reference: Reference, missing: list[Output], others: list[Out
     if changes := _describe_changes(reference, others):
         return Finding(Verdict.UNDECIDED, changes, others)
     reason = f"{len(missing)} missing, but {count(len(hints or others), 'other record')} may replace them"
+    if not letters.ambiguous.isdisjoint(hints):
+        return Finding(Verdict.UNDECIDED, f"{reason} -> give each input topic ids of its own", list(hints))
     if hints:
         (topic, path), _ = Counter((each.topic, path) for each, path in hints.items()).most_common(1)[0]
         advice = f"if they are dead letters, pass --dead-letter {topic}{path and '='}{path}"
@@ -190,6 +194,17 @@ def _unnamed_changes(reference: Reference, found: Sequence[Output], missing: Seq
             reason = _change_text(f"{count(len(records), 'record')} in {topic}", fields, "add")
             return Finding(Verdict.UNDECIDED, reason, records)
     return None
+
+
+def _added_fields(reference: Reference, found: Sequence[Output], unknown: Sequence[Output]) -> Finding | None:
+    """Find the records that have an expected id, and a field that no run without faults has."""
+    others = set(unknown)
+    added = {each: names for each in found if each not in others and (names := reference.new_fields(each))}
+    if not added:
+        return None
+    fields = ", ".join(sorted(set().union(*added.values())))
+    reason = f"{count(len(added), 'record')} with {fields}, which no output has without faults"
+    return Finding(Verdict.UNDECIDED, f"{reason} -> if that is harmless, pass --ignore-field {VALUE}", list(added))
 
 
 def _compare_totals(reference: Reference, found: Sequence[Output], *, exactly_once: bool) -> Finding:

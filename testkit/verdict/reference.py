@@ -38,6 +38,9 @@ class Reference:
     left_out: tuple[str, ...] = ()
     #: Rows that a control run has shown while some input was absent.
     superseded: Sequence[Output] = ()
+    #: The names of all fields, for each topic in which the runs agree in those, and the paths that the user ignores.
+    known_fields: Mapping[str, set[str]] = field(default_factory=dict)
+    ignored_fields: Collection[str] = ()
 
     @cached_property
     def is_distinct(self) -> bool:
@@ -55,6 +58,13 @@ class Reference:
     def is_traced(self, topic: str) -> bool:
         """Return whether the records of a topic repeat the ids of their inputs."""
         return bool(self.tracer.links.get(topic))
+
+    def new_fields(self, record: Output) -> set[str]:
+        """Return the fields of a record's key and value that its topic does not have without faults."""
+        if (known := self.known_fields.get(record.topic)) is None:
+            return set()
+        added = fields_of(record).keys() - known
+        return {name for name in added if not (name.startswith(HEADER_PREFIX) or overlaps(name, self.ignored_fields))}
 
     def uncompared_fields(self, topic: str) -> list[str]:
         """Return the fields of a topic in which a wrong output would pass."""
@@ -95,7 +105,18 @@ def make_reference(
         if (partial := _common_records(first, second, input_count)) is None:
             raise
         return replace(partial, tracer=tracer)
-    return Reference(first, fields, input_count, id_fields=id_fields, unnamed_fields=unnamed, tracer=tracer)
+    reference = Reference(first, fields, input_count, id_fields=id_fields, unnamed_fields=unnamed, tracer=tracer)
+    if VALUE in ignored_fields:
+        return reference
+    known = {topic: {name for each in first if each.topic == topic for name in fields_of(each)} for topic in fields}
+    return _allow_new_fields(replace(reference, known_fields=known, ignored_fields=ignored_fields), second)
+
+
+def _allow_new_fields(reference: Reference, later: Sequence[Output]) -> Reference:
+    """Accept new fields in the topics in which a later run without faults has some, as with random names."""
+    changing = {each.topic for each in later if reference.new_fields(each)}
+    known = {topic: names for topic, names in reference.known_fields.items() if topic not in changing}
+    return replace(reference, known_fields=known)
 
 
 def _reference_of_totals(
@@ -140,7 +161,7 @@ def without_changing_fields(reference: Reference, later: Sequence[Output]) -> Re
             unnamed[topic] = _fields_beside(
                 kept, [name for name in unnamed.get(topic, ()) if name in agreeing], ours, theirs
             )
-    return replace(reference, fields=fields, unnamed_fields=unnamed)
+    return _allow_new_fields(replace(reference, fields=fields, unnamed_fields=unnamed), later)
 
 
 def _common_records(first: Sequence[Output], second: Sequence[Output], input_count: int) -> Reference | None:

@@ -22,9 +22,16 @@ from testkit.verdict.accounting import describe_inputs
 from testkit.verdict.broker_warnings import BrokerWarnings, with_unsupported_request
 from testkit.verdict.causes import DELIVERIES_MAX, Evidence, Habit
 from testkit.verdict.control import Controls
-from testkit.verdict.coverage import uncompared_topics, untested, untested_at_commits, untested_at_sinks
+from testkit.verdict.coverage import uncompared_topics, untested, untested_at_sinks
 from testkit.verdict.driven import DrivenTrial, finish_driven, take_driven_reference
-from testkit.verdict.fault_table import ACTIONS, FaultTable, hit_one_write
+from testkit.verdict.fault_table import (
+    ACTIONS,
+    COMMIT_FAULTS,
+    COMMIT_SCENARIO,
+    FaultTable,
+    hit_one_write,
+    hit_the_commit,
+)
 from testkit.verdict.fields import CHECK, VALUE
 from testkit.verdict.findings import Finding, NotStarted, Undecided, Verdict
 from testkit.verdict.judge import compare, conclude
@@ -125,7 +132,8 @@ async def run_series(stage: Stage, repeat: Callable[[str], str], write: Callable
     gaps = untested(plan, series.reference, results, SCENARIOS, series.hit_topics)
     if series.reference is not None:
         gaps += uncompared_topics(plan, series.profile.ignored)
-        gaps += untested_at_commits(plan, series.profile.witness)
+        if series.profile.witness and not plan.drive:
+            gaps += series.table.untested_at_commit(series.profile.witness)
         gaps += [*untested_at_sinks(plan, series.profile.sinks), *series.table.untested(), *series.gaps]
     lines = [
         *(f"warning: {note}" for note in sorted(series.notes)),
@@ -230,6 +238,8 @@ class _Series:
             results.append(Result(name, Finding(Verdict.UNDECIDED, "no loss was seen, but there is no witness")))
         elif name in ACTIONS:
             results += await self.table.run_column(name, controls, trials, partial(self._try_at, name, controls))
+        elif name == COMMIT_SCENARIO:
+            results += await self.table.run_commit_row(controls, trials, partial(self._try_at, name, controls))
         return max(results, key=lambda each: (each.is_failure, each.needs_attention, bool(each.finding.reason)))
 
     async def _judge_again(self, trial: Trial, controls: Controls, finding: Finding) -> Finding:
@@ -261,6 +271,8 @@ class _Series:
                     await trial.advance_to(witness, starts=name != "backlog")
                 if trial.aim.write:
                     await hit_one_write(ACTIONS[name], trial)
+                elif trial.aim.at_commit:
+                    await hit_the_commit(trial)
                 else:
                     await scenario.inject(trial)
                     trial.end_faults()
@@ -279,6 +291,10 @@ class _Series:
             if name in ACTIONS:
                 finding = _doubt_after_a_stall(trial, finding)
             is_accepted = finding.passes(exactly_once=stage.plan.exactly_once)
+            if trial.aim.at_commit and trial.retry_reason:
+                # A right program need not repeat a failed commit, so this stall gets no warning.
+                trial.gaps.append("how the program goes on after a failed commit, as it finished only in a new start")
+                break
             # After errors, a program may pause for long. Its gaps say so, and a further attempt would end alike.
             may_pause = trial.aim.with_errors or (trial.aim.write and trial.aim.sinks)
             if may_pause or not (trial.retry_reason and is_accepted):
@@ -286,7 +302,10 @@ class _Series:
         else:
             self.notes.add(f"{name}: {trial.retry_reason}")
         self.notes |= trial.traffic.warnings()
-        fault = f"{scenario.what} ({trial.aim.place})" if aim and aim.place else scenario.what
+        if action := trial.aim.at_commit:
+            habit = scenario.if_lost if action == "hold" else Habit.NO_REWIND
+            scenario, aim = scenario._replace(what=COMMIT_FAULTS[action].what, if_lost=habit), None
+        fault = f"{scenario.what} ({trial.aim.place})" if action or (aim and aim.place) else scenario.what
         result = Result(name, finding, fault=fault, requests=trial.story, log=log, inputs=trial.inputs_text)
         if is_accepted:
             place = f" ({aim.place})" if aim and (aim.sinks or aim.write) else ""

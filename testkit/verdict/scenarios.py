@@ -13,6 +13,7 @@ from itertools import pairwise
 from typing import Final, Literal, NamedTuple
 
 from client import Producer
+from cluster.ids import TopicPartition
 from testkit.local import faults as node_faults
 from testkit.proxy.rules import Fault
 from testkit.proxy.sink_relay import SinkFault
@@ -332,9 +333,13 @@ async def _ack_lost(trial: Trial) -> None:
 
 async def _commits_held(trial: Trial) -> None:
     await trial.start()
-    api = "OffsetCommit" if "OffsetCommit" in trial.profile.apis else "TxnOffsetCommit"
+    api = trial.profile.commit_api
     held = trial.add_fault("hold", api)
+    witness, first, ends = trial.profile.witness, trial.unfed[0], dict(trial.ends)
     await feed_until_fired(trial, lambda: held.fired, api)
+    if held.fired and witness and first == witness.records[witness.lead_count]:
+        key = TopicPartition(first.topic, first.partition)
+        trial.has_held_commit_of_witness = trial.traffic.offered.get(key, 0) > ends[key]
     await crash(trial)
 
 

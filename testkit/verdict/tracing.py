@@ -114,6 +114,16 @@ class Tracer:
         found.certain.update(self.sources(record))
         return found
 
+    def with_shared_ids(self, positions: Collection[int]) -> set[int]:
+        """Return those of these inputs that have the same id as one of them in another topic."""
+        by_id = defaultdict(set)
+        for position in positions:
+            record = self.inputs[position]
+            for name, value in fields_of(record).items():
+                if IdField(record.topic, name) in self._id_fields and (text := text_of(value)):
+                    by_id[text].add(position)
+        return set().union(*(same for same in by_id.values() if len({self.inputs[each].topic for each in same}) > 1))
+
     def account(self, outputs: Sequence[Output]) -> Account:
         written: set[int] = set()
         dead_lettered: set[int] = set()

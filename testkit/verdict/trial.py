@@ -63,6 +63,8 @@ class Aim(NamedTuple):
     witness: Witness | None = None
     #: The only write to hit, if any.
     write: Write | None = None
+    #: The action of a fault that hits the commit of the witness, and no write.
+    at_commit: str = ""
 
     @property
     def single_topics(self) -> tuple[str, ...]:
@@ -72,6 +74,8 @@ class Aim(NamedTuple):
     @property
     def place(self) -> str:
         """Where the fault hits, for the report. It is empty for the output topics."""
+        if self.at_commit and self.witness:
+            return f"only for {self.witness.name}"
         if self.write:
             return f"only {self.write.name}" + (f", for {self.witness.name}" if self.witness else "")
         if self.lone_topic:
@@ -109,6 +113,10 @@ class Profile:
     witness: Witness | None = None
 
     @property
+    def commit_api(self) -> str:
+        return "OffsetCommit" if "OffsetCommit" in self.apis else "TxnOffsetCommit"
+
+    @property
     def writes_somewhere(self) -> bool:
         return bool(self.outputs) or any(each.has_writes for each in self.sinks.values())
 
@@ -139,6 +147,8 @@ class Trial:
         #: Whether the fault has fired while only the witness was in work, and whether a write of it then never came.
         self.has_hit_witness = False
         self.has_left_out_a_write = False
+        #: Whether a commit that covered the main witness, among other inputs, was held until a crash.
+        self.has_held_commit_of_witness = False
         #: The writes that were repeated after errors, if one input was alone in work until the faults ended.
         self.retried_writes: set[Write] = set()
         #: The requests up to the end of the faults.

@@ -4,6 +4,7 @@ import asyncio
 import json
 import os
 import random
+import re
 from collections import Counter
 from contextlib import suppress
 
@@ -85,9 +86,86 @@ def test_an_input_that_others_follow_is_preferred_as_the_witness():
     assert "a commit of a later input" not in report
 
 
-def test_the_faults_that_no_commit_gets_are_named():
-    _, report = verdict_of(Parts("topic", "after-each", "retries", "by-key"), scenarios=("commits-held",))
-    assert "not tested: an error or a lost response at the commit of the witness's offset" in report
+@pytest.mark.parametrize("output", ["topic", "filter", "upsert"])
+def test_each_kind_of_fault_hits_the_commit_of_the_witness(output):
+    hits = []
+
+    class Observed(Program):
+        async def handle(self, value, offsets):
+            # Some libraries also commit offsets that have not changed.
+            await self.clients.commit({partition: end - 1 for partition, end in offsets.items()})
+            unfired = [each for each in self.clients.stage.proxy.faults.by_id.values() if not each.fired]
+            hits.extend((each, json.loads(value)["event"]) for each in unfired)
+            return await super().handle(value, offsets)
+
+    parts = Parts(output, "after-each", "exits", "by-stage")
+    code, report = verdict_of(parts, program=Observed, scenarios=("commits-held",))
+    assert code == PASSED, report
+    assert "the commit of the witness" not in report
+    witness = f"event-{int(re.search(r'witness is record ([0-9]+)', report)[1]) - 1}"
+    actions = {fault.action for fault, event in hits if fault.fired and event == witness}
+    assert actions == {"hold", "refuse", "lose-response"}
+
+
+class IgnoresFailedCommits(Program):
+    async def commit(self, moment, offsets):
+        with suppress(OSError):
+            await super().commit(moment, offsets)
+
+
+class UndoesWithoutSeek(Program):
+    async def commit(self, moment, offsets):
+        try:
+            await super().commit(moment, offsets)
+        except OSError:
+            self.clients.stage.api.bills.pop()
+
+
+@pytest.mark.parametrize(
+    ("program", "output", "expected"),
+    [(UndoesWithoutSeek, "append", LOST), *((IgnoresFailedCommits, each, PASSED) for each in ("append", "upsert"))],
+)
+def test_a_refused_commit_fails_only_a_program_that_drops_its_work(program, output, expected):
+    parts = Parts(output, "after-each", "exits", "one-key")
+    code, report = verdict_of(parts, program=program, scenarios=("commits-held",))
+    assert code == expected, report
+    assert ("an offset commit is refused (only for record 1" in report) == (code == LOST)
+    assert "warning" not in report
+
+
+class CommitsFullBatches(Program):
+    async def commit(self, moment, offsets):
+        if all(end % 4 == 0 for end in offsets.values()):
+            await super().commit(moment, offsets)
+
+
+@pytest.mark.parametrize(("program", "scenario"), [(CommitsFullBatches, "commits-held"), (Program, "backlog")])
+def test_the_faults_that_the_commit_has_missed_are_named(program, scenario):
+    code, report = verdict_of(Parts("topic", "after-each", "exits", "one-key"), program=program, scenarios=(scenario,))
+    assert code == PASSED, report
+    assert "an error, a lost response at the commit of the witness" in report
+    assert ("not tested: a crash, an error" in report) == (scenario == "backlog")
+
+
+class RemembersDenials(Program):
+    """Like librdkafka, the producer fails the next write to a topic for which it was not authorized."""
+
+    is_denied = False
+
+    async def write(self, write, event):
+        if self.is_denied:
+            raise OSError
+        try:
+            await super().write(write, event)
+        except OSError as error:
+            self.is_denied = "TOPIC_AUTHORIZATION_FAILED" in error.args
+            raise
+
+
+def test_a_producer_that_remembers_a_denial_hides_no_ignored_error():
+    parts = Parts("one-topic-twice", "after-each", "ignores-first", "by-key")
+    code, report = verdict_of(parts, program=RemembersDenials, scenarios=("writes-refused",))
+    assert code == LOST, report
 
 
 def test_without_a_witness_no_scenario_is_right():

@@ -260,3 +260,43 @@ def test_a_missing_total_is_lost_whatever_its_sign(total):
     kept, missing = Output("sums", b"a", b"1"), Output("sums", b"b", total)
     reference = make_reference([kept, missing], [kept, missing], 2, totals=True)
     assert compare(reference, [kept]).verdict is Verdict.LOST
+
+
+@pytest.mark.parametrize("path", ["", "id"])
+@pytest.mark.parametrize("second_topic", ["bills", "credits"])
+def test_a_dead_letter_replaces_no_input_of_another_topic_with_the_same_id(path, second_topic):
+    orders, refunds = bills(ALL, "orders", kind="order"), bills(ALL, "refunds", kind="refund")
+    first, second = bills(ALL, sign="+"), bills(ALL, second_topic, sign="-")
+    run, rest = first + second, first[1:] + second[1:]
+    reference = make_reference(run, run, 20, tracer=Tracer(orders + refunds, run, (), {"failed": path}))
+    letters = [each[0]._replace(topic="failed") for each in (orders, refunds)]
+    for others in (letters[:1], letters[:1] * 2, [first[0], letters[0]], bills([0], "failed")):
+        verdict, reason, _ = compare(reference, rest + others)
+        assert verdict == "undecided"
+        assert reason.endswith("give each input topic ids of its own")
+    assert compare(reference, rest + letters).verdict == "right"
+
+
+def test_one_dead_letter_replaces_the_only_output_of_a_join():
+    tracer = Tracer(bills(ALL, "orders") + bills(ALL, "payments"), bills(ALL))
+    reference = make_reference(bills(ALL), bills(ALL), 20, tracer=tracer)
+    assert compare(reference, bills(ALL[1:]) + bills([0], "failed", error="refused")).verdict == "right"
+
+
+@pytest.mark.parametrize(
+    ("usual", "changed"),
+    [
+        (b'{"id": %d, "at": %d}', b'{"id": %d, "at": %d, "error": "no price"}'),
+        (b'{"id": %d, "at": %d, "lines": [1]}', b'{"id": %d, "at": %d, "lines": [1, 1]}'),
+        (b"bill %d at %d", b"bill %d at %d failed"),
+    ],
+)
+def test_a_new_field_beside_a_clock_is_no_pass(usual, changed):
+    first, second, later = (
+        [Output("bills", None, form % (n, at)) for n in ALL] for at, form in enumerate((usual, usual, changed))
+    )
+    reference, found = make_reference(first, second, 10), later[:1] + second[1:]
+    verdict, reason, records = compare(reference, found)
+    assert (verdict, records) == ("undecided", later[:1])
+    assert compare(make_reference(first, second, 10, ignored_fields=reason.split()[-1:]), found).verdict == "right"
+    assert compare(without_changing_fields(reference, later), found).verdict == "right"

@@ -155,7 +155,7 @@ class VirtualClients:
         proxy = self.stage.proxy
         body = SimpleNamespace(acks=-1, isolation_level=1, group_id="g")
         call = Call(api, SimpleNamespace(client_id=""), body, (), [(topic, SimpleNamespace(**entry))], {topic})
-        fault = proxy.faults.select(call)
+        fault = None if proxy.is_exempt(call) else proxy.faults.select(call)
         proxy.on_request(call, fault)
         # A producer repeats a request without a response by itself.
         with suppress(ConnectionResetError):
@@ -175,7 +175,7 @@ class VirtualClients:
         while action == "hold" and fault in active_faults:  # noqa: ASYNC110
             await asyncio.sleep(_POLL_S)
         if action in ("refuse", "error"):
-            raise OSError(action)
+            raise OSError(fault.error)
         response = handle()
         await asyncio.sleep(0)
         if action == "lose-response":
