@@ -25,5 +25,7 @@ class ScrubWindow(NamedTuple):
 
 def next_window(scrubbed_until_ms: int, running_ms: int, period_ms: int) -> ScrubWindow:
     """Return the window to read once its end has passed. A scrubber that is whole periods behind skips those."""
-    start_ms = scrubbed_until_ms + max(running_ms - scrubbed_until_ms - period_ms, 0) // period_ms * period_ms
+    start_ms = (
+        min(scrubbed_until_ms, running_ms) + max(running_ms - scrubbed_until_ms - period_ms, 0) // period_ms * period_ms
+    )
     return ScrubWindow(start_ms, start_ms + min(period_ms, PAUSE_MS_MAX), period_ms)
