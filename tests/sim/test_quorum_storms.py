@@ -5,7 +5,7 @@ import pytest
 from tests.sim.stock_quorum import violation_of
 from tests.unit.controller.raft.storm import storm
 
-#: The seeds below 20 that make the library diverge. Some others only keep a voter from catching up.
+#: Most of these seeds make the library diverge. The others at most keep a voter from catching up.
 SEEDS = (3, 11, 13, 17, 18, 19)
 
 

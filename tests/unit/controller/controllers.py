@@ -11,7 +11,7 @@ from controller.server import ControllerServer, RunningQuorum
 from tests.fakes.clocks import LoopClock
 from tests.sim.host import SimRng
 from tests.unit.controller.fakes import FakeNet, Group, Hub, Spawner
-from tests.unit.controller.raft.disk import MemoryDisk
+from tests.unit.controller.raft.disk import VoterDisk
 
 VOTERS = {100 + n: Endpoint("controller", 9100 + n) for n in range(3)}
 
@@ -45,7 +45,7 @@ class Controllers:
         return ControllerServer(
             config=node_config(BrokerProperties.of(keys)),
             net=self.nets[node_id],
-            disk=MemoryDisk(),
+            disk=VoterDisk(),
             clock=self.clock,
             rng=SimRng(node_id),
             spawner=self.spawners[node_id],

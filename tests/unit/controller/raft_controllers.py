@@ -18,7 +18,7 @@ from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
 from tests.sim.host import SimRng
 from tests.unit.controller.fakes import FakeNet, Hub
-from tests.unit.controller.raft.disk import MemoryDisk
+from tests.unit.controller.raft.disk import VoterDisk
 
 
 def address(node_id):
@@ -48,7 +48,7 @@ class Controllers:
         config = node_config(BrokerProperties.of(keys))
         clock, rng = LoopClock(), SimRng(node_id)
         net = self.nets[node_id] = FakeNet(self.hub, f"controller-{node_id}")
-        disk = self.disks.setdefault(node_id, MemoryDisk())
+        disk = self.disks.setdefault(node_id, VoterDisk())
         spawner = self.spawners[node_id] = TaskSpawner(lambda _, error: self.failures.setdefault(node_id, error))
 
         def quorum(machine):

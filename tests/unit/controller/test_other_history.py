@@ -19,11 +19,11 @@ def test_the_status_names_the_controller_until_it_follows_again(caplog):
 
         await controllers.start(1, 2, 3)
         await controllers.kill(2, 3)
-        snapshot = deepcopy(controllers.disks[2])
+        snapshot = deepcopy(controllers.disks[2].medium)
         await controllers.start(2)
         await controllers.submit(ReserveProducerIds(next_producer_id=5000))
         await controllers.kill(1, 2)
-        controllers.disks[2] = snapshot
+        controllers.disks[2].medium = snapshot
         await controllers.start(2, 3)
         assert await reported() == []
         await controllers.start(1)

@@ -22,6 +22,7 @@ from cluster.metadata.commands import (
 from cluster.metadata.records import ResourceType
 from cluster.metadata.releases import CURRENT, V0_3, V0_9
 from controller.balancing.move_policy import BrokerTimes, next_step
+from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.unit.controller.world import World, registration
 
 SETTLE_MS = 60_000
@@ -203,6 +204,19 @@ def test_moves_outlast_a_restart_of_their_target_but_not_its_absence():
     assert cluster.plan(SETTLE_MS - 1) is None
     cluster.step(1)
     assert not cluster.moving()
+
+
+@known_fault
+def test_a_move_that_an_operator_has_cancelled_does_not_start_again():
+    cluster = Cluster((1, 2, 3))
+    cluster.start(4)
+    cluster.fence(3)
+    cluster.step(REPLACE_MS)
+    assert cluster.moving() == [0]
+    cluster.reassign(0, None)
+    assert not cluster.moving()
+    cluster.step(SETTLE_MS)
+    assert not cluster.moving(), KNOWN_FAULT
 
 
 def test_an_operators_reassignment_pauses_balancing_and_is_never_cancelled():

@@ -20,7 +20,7 @@ from controller.raft.transport import pack_frames
 from controller.raft.voter import Connected, Disconnected, IncomingStreamClosed, Received, Voter
 from tests.fakes.clocks import ReadOnlyClock
 from tests.sim.host import SimRng
-from tests.unit.controller.raft.disk import MemoryDisk
+from tests.unit.controller.raft.disk import VoterDisk
 from tests.unit.controller.raft.majorities import Elector, elector_of, two_majorities
 
 FRAME_BYTES_MAX = 4 * 1024 * 1024
@@ -140,10 +140,9 @@ class Rig:
         self.is_synced = is_synced
         self.latency_ms = (1, 2)
         self.sync_ms = (0, 1)
-        self.scatter = True
         self.ids = list(range(1, size + 1))
         self.initial_voters = self.ids if voters is None else voters
-        self.disks = {node_id: MemoryDisk() for node_id in self.ids}
+        self.disks = {node_id: VoterDisk(seed << 8 | node_id) for node_id in self.ids}
         self.nodes: dict[int, Node] = {}
         self.calls: list[Call] = []
         self.changes: list[Call] = []
@@ -179,7 +178,7 @@ class Rig:
     def extend(self, voters: list[int]) -> None:
         """Configure all nodes with a longer list of voters. The new nodes are not started."""
         self.ids = self.initial_voters = voters
-        self.disks = {node_id: MemoryDisk() for node_id in voters} | self.disks
+        self.disks = {node_id: VoterDisk(node_id) for node_id in voters} | self.disks
         self._links = {(a, b): Link() for a in voters for b in voters if a != b} | self._links
 
     def crash(self, node_id: int, *, power: bool = False) -> None:
@@ -190,9 +189,9 @@ class Rig:
         node = self.nodes.pop(node_id)
         node.is_alive = False
         node.barrier = None
-        self.disks[node_id].die_at = -1
+        self.disks[node_id].countdown = None
         if power:
-            self.disks[node_id].power_loss(self.random, self.scatter)
+            self.disks[node_id].medium.lose_power()
 
     def wipe(self, node_id: int) -> None:
         """Start again with an empty disk."""

@@ -35,7 +35,6 @@ def storm(
     # A quorum that grows starts with some of the nodes. The stored set overrides this list, also after a wipe.
     initial = {"voters": list(range(1, rng.choice([2, 3, size]) + 1))} if changes_voters else {}
     rig = make_rig(seed, size, settings, is_synced=is_synced, **initial)
-    rig.scatter = is_synced and rng.random() < 0.5
     rig.sync_ms = rng.choice([(0, 1), (0, 5), (5, 60)])
     down: set[int] = set()
     whole: set[int] = set()

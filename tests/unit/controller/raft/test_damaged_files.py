@@ -10,7 +10,7 @@ from controller.raft.barrier import StorageCorrupt
 from controller.raft.copy import copy_voter
 from controller.raft.settings import RaftSettings
 from tests.fakes.virtual_loop import run
-from tests.unit.controller.raft.disk import MemoryDisk
+from tests.unit.controller.raft.disk import VoterDisk
 from tests.unit.controller.raft.test_quorum import Cluster
 
 SETTINGS = RaftSettings(snapshot_entries=10, retained_entries=2, scrub_interval_ms=500, append_entries_period_ms=300)
@@ -52,7 +52,7 @@ class Story(Cluster):
             await self.kill(node_id)
 
     def files(self, node_id):
-        return {path: self.disks[node_id].read(path) for path in sorted(self.disks[node_id].names)}
+        return {path: self.disks[node_id].read(path) for path in sorted(self.disks[node_id].medium.files())}
 
     def put_back(self, node_id, files):
         self.disks[node_id].wipe()
@@ -206,7 +206,7 @@ def test_histories_that_an_old_disk_snapshot_has_split_are_named_and_the_cure_wo
         if failures:
             await story.halt()
             for node_id in (restored, lagging):
-                story.disks[node_id] = MemoryDisk()
+                story.disks[node_id] = VoterDisk()
                 copy_voter(story.disks[intact], story.disks[node_id], node_id)
             await story.start()
         else:

@@ -1,26 +1,27 @@
 """The journal either recovers the synced data or refuses to open. It never returns other data."""
 
+import itertools
 import random
 
 import pytest
 
 from controller.raft.barrier import StorageCorrupt, StorageFailed, sync_each
 from controller.raft.journal import NO_OP, Entry, Identity, Journal, VoterMembership
-from tests.sim.disk import Medium, SimDisk
-from tests.unit.controller.raft.disk import Killed, MemoryDisk
+from tests.sim.loop import ProcessExit
+from tests.unit.controller.raft.disk import VoterDisk
 
 ADVICE = "restore the directory /disk/.* from a backup"
 PATH = "journal"
 IDENTITY = Identity(1, (1, 2, 3))
 
 
-def new_journal(disk: MemoryDisk) -> Journal:
+def new_journal(disk: VoterDisk) -> Journal:
     journal = Journal(disk, PATH, IDENTITY)
     journal.create(VoterMembership.VOTER)
     return journal
 
 
-def reopened(disk: MemoryDisk, identity: Identity = IDENTITY) -> Journal:
+def reopened(disk: VoterDisk, identity: Identity = IDENTITY) -> Journal:
     journal = Journal(disk, PATH, identity)
     journal.recover()
     return journal
@@ -38,7 +39,7 @@ def state(journal: Journal) -> State:
     return list(journal.entries(0, len(journal))), journal.term, journal.voted_for, journal.membership
 
 
-def recorded(disk: MemoryDisk) -> tuple[bytes, list[tuple[int, State]]]:
+def recorded(disk: VoterDisk) -> tuple[bytes, list[tuple[int, State]]]:
     """Return a journal file with all record types and several syncs, and the (end position, state) after each
     record.
     """
@@ -64,7 +65,7 @@ def expected_at(history: list[tuple[int, State]], cut: int) -> State:
 
 
 def test_a_reopened_journal_has_the_same_state() -> None:
-    disk = MemoryDisk()
+    disk = VoterDisk()
     journal = new_journal(disk)
     fill(journal, 10)
     journal.set_term(2, 3)
@@ -77,10 +78,10 @@ def test_a_reopened_journal_has_the_same_state() -> None:
 
 @pytest.mark.long
 def test_a_file_truncated_at_any_byte_recovers_the_earlier_records_or_is_rejected() -> None:
-    data, history = recorded(MemoryDisk())
+    data, history = recorded(VoterDisk())
     initial = history[0][0]
     for cut in range(len(data)):
-        disk = MemoryDisk()
+        disk = VoterDisk()
         disk.put(PATH, data[:cut])
         if cut < initial:
             with pytest.raises(StorageCorrupt):
@@ -91,10 +92,10 @@ def test_a_file_truncated_at_any_byte_recovers_the_earlier_records_or_is_rejecte
 
 @pytest.mark.long
 def test_any_flipped_byte_is_rejected_or_treated_as_a_torn_tail() -> None:
-    data, history = recorded(MemoryDisk())
+    data, history = recorded(VoterDisk())
     refused = 0
     for place in range(len(data)):
-        disk = MemoryDisk()
+        disk = VoterDisk()
         damaged = bytearray(data)
         damaged[place] ^= 0x41
         disk.put(PATH, bytes(damaged))
@@ -108,7 +109,7 @@ def test_any_flipped_byte_is_rejected_or_treated_as_a_torn_tail() -> None:
 
 
 def test_corruption_in_data_known_to_be_synced_is_rejected() -> None:
-    disk = MemoryDisk()
+    disk = VoterDisk()
     journal = new_journal(disk)
     fill(journal, 5)
     place = journal.size_bytes - 3
@@ -123,7 +124,7 @@ def test_corruption_in_data_known_to_be_synced_is_rejected() -> None:
 
 def test_a_hole_in_the_unsynced_tail_is_truncated() -> None:
     """A power loss may keep later unsynced sectors and lose earlier sectors."""
-    disk = MemoryDisk()
+    disk = VoterDisk()
     journal = new_journal(disk)
     fill(journal, 5)
     sync_each(journal.barrier())
@@ -140,31 +141,31 @@ def test_a_hole_in_the_unsynced_tail_is_truncated() -> None:
 
 def test_a_zero_length_or_foreign_file_is_refused() -> None:
     for content in (b"", b"BLRAFTJ1", b"something else entirely" * 10):
-        disk = MemoryDisk()
+        disk = VoterDisk()
         disk.put(PATH, content)
         with pytest.raises(StorageCorrupt):
             reopened(disk)
 
 
 def test_another_voters_journal_is_refused() -> None:
-    disk = MemoryDisk()
+    disk = VoterDisk()
     new_journal(disk)
     with pytest.raises(StorageCorrupt, match="belongs to controller 1"):
         reopened(disk, Identity(2, (1, 2, 3)))
 
 
 def test_the_stored_voters_override_the_configured_ones() -> None:
-    disk = MemoryDisk()
+    disk = VoterDisk()
     new_journal(disk)
     assert reopened(disk, Identity(1, (1, 2, 3, 4))).identity.voters == (1, 2, 3)
 
 
 def test_a_failed_write_leaves_the_entry_out_of_memory_and_the_journal_unusable() -> None:
-    disk = MemoryDisk()
+    disk = VoterDisk()
     journal = new_journal(disk)
     fill(journal, 3)
     before = state(journal)
-    disk.free = 0
+    disk.medium.health.full = True
     with pytest.raises(StorageFailed):
         fill(journal, 4)
     assert state(journal) == before
@@ -174,10 +175,10 @@ def test_a_failed_write_leaves_the_entry_out_of_memory_and_the_journal_unusable(
 
 
 def test_a_failed_sync_is_fail_stop() -> None:
-    disk = MemoryDisk()
+    disk = VoterDisk()
     journal = new_journal(disk)
     fill(journal, 3)
-    disk.sync_error = OSError(5, "input/output error")
+    disk.medium.health.sync_fails = True
     with pytest.raises(StorageFailed):
         sync_each(journal.barrier())
 
@@ -185,7 +186,7 @@ def test_a_failed_sync_is_fail_stop() -> None:
 @pytest.mark.parametrize("loses_sectors", [False, True])
 def test_data_lost_by_a_failed_sync_is_not_treated_as_durable_after_a_restart(loses_sectors: bool) -> None:
     """The OS reports a failed sync only once. The next sync succeeds, and reads return unwritten data or fail."""
-    disk = SimDisk(Medium(seed=1))
+    disk = VoterDisk(1)
     journal = Journal(disk, PATH, IDENTITY)
     journal.create(VoterMembership.VOTER)
     fill(journal, 3)
@@ -206,7 +207,7 @@ def test_data_lost_by_a_failed_sync_is_not_treated_as_durable_after_a_restart(lo
 
 def test_adding_an_existing_entry_keeps_the_later_entries() -> None:
     """Raft paper, AppendEntries step 3: delete only conflicting entries."""
-    journal = new_journal(MemoryDisk())
+    journal = new_journal(VoterDisk())
     fill(journal, 6)
     before = state(journal)
     journal.add(b"\x00command 3", 3, 1)
@@ -214,7 +215,7 @@ def test_adding_an_existing_entry_keeps_the_later_entries() -> None:
 
 
 def test_a_conflicting_entry_truncates_later_entries_in_memory_and_on_disk() -> None:
-    disk = MemoryDisk()
+    disk = VoterDisk()
     journal = new_journal(disk)
     fill(journal, 6)
     journal.add(b"other", 4, 2)
@@ -223,7 +224,7 @@ def test_a_conflicting_entry_truncates_later_entries_in_memory_and_on_disk() -> 
 
 
 def test_a_conflict_with_a_committed_entry_stops_the_voter() -> None:
-    journal = new_journal(MemoryDisk())
+    journal = new_journal(VoterDisk())
     fill(journal, 6)
     journal.commit_index = 4
     with pytest.raises(AssertionError, match="conflicts with a committed one"):
@@ -232,7 +233,7 @@ def test_a_conflict_with_a_committed_entry_stops_the_voter() -> None:
 
 def test_a_commit_hint_is_capped_at_the_log_end() -> None:
     """Otherwise a leader would apply new entries without replicating them."""
-    disk = MemoryDisk()
+    disk = VoterDisk()
     journal = new_journal(disk)
     fill(journal, 10)
     journal.commit_index = 100
@@ -242,35 +243,28 @@ def test_a_commit_hint_is_capped_at_the_log_end() -> None:
 
 @pytest.mark.parametrize("power", [False, True])
 def test_a_crash_during_a_trim_leaves_the_old_or_the_new_log(power: bool) -> None:
-    steps = _steps_of_a_trim()
-    for step in range(1, steps + 1):
-        disk = MemoryDisk()
+    for step in itertools.count(1):
+        disk = VoterDisk(step)
         journal = new_journal(disk)
         fill(journal, 50)
         sync_each(journal.barrier())
-        disk.die_at = disk.steps + step
-        with pytest.raises(Killed):
+        disk.countdown = step
+        try:
             sync_each(journal.trim(20))
-        disk.die_at = -1
+        except ProcessExit:
+            pass
+        else:
+            break
         if power:
-            disk.power_loss(random.Random(step), scatter=True)
+            disk.medium.lose_power()
         again = reopened(disk)
         assert again.first.index in (1, 20)
         assert again.last.index == 50
-
-
-def _steps_of_a_trim() -> int:
-    disk = MemoryDisk()
-    journal = new_journal(disk)
-    fill(journal, 50)
-    sync_each(journal.barrier())
-    before = disk.steps
-    sync_each(journal.trim(20))
-    return disk.steps - before
+    assert step > 4
 
 
 def test_a_trimmed_journal_keeps_term_vote_and_membership() -> None:
-    disk = MemoryDisk()
+    disk = VoterDisk()
     journal = new_journal(disk)
     fill(journal, 10)
     journal.set_meta(4, 2, VoterMembership.OBSERVER)
@@ -282,18 +276,18 @@ def test_a_trimmed_journal_keeps_term_vote_and_membership() -> None:
 
 
 def test_one_sync_covers_entries_and_vote() -> None:
-    disk = MemoryDisk()
+    disk = VoterDisk()
     journal = new_journal(disk)
-    syncs = disk.syncs
+    syncs = disk.medium.syncs
     fill(journal, 20)
     journal.set_term(1, 1)
     sync_each(journal.barrier())
     sync_each(journal.barrier())
-    assert disk.syncs == syncs + 1
+    assert disk.medium.syncs == syncs + 1
 
 
 def test_a_batch_holds_at_least_one_entry_and_no_more_than_fit() -> None:
-    journal = new_journal(MemoryDisk())
+    journal = new_journal(VoterDisk())
     for index in range(2, 8):
         journal.add(bytes(10), index, 1)
     assert [entry.index for entry in journal.batch(3, 25)] == [3, 4]

@@ -8,7 +8,7 @@ from controller.raft.barrier import StorageCorrupt, StorageFailed
 from controller.raft.proposals import Proposal, ProposalTable
 from controller.raft.settings import RaftSettings
 from controller.raft.snapshot import Snapshot, encode_snapshot
-from tests.unit.controller.raft.disk import Killed
+from tests.sim.loop import ProcessExit
 from tests.unit.controller.raft.rig import Rig, Violation
 
 ADVICE = "restore the directory /disk/.* from a backup"
@@ -169,7 +169,7 @@ def test_a_failed_sync_ends_the_round_before_any_message_is_sent() -> None:
     # Wait until the followers have responded to all messages from the election.
     rig.run(30)
     rig.propose(leader, b"x")
-    rig.disks[leader].sync_error = OSError(5, "input/output error")
+    rig.disks[leader].medium.health.sync_fails = True
     sent = rig.sent_messages
     with pytest.raises(OSError, match="input/output"):
         rig.run(100)
@@ -180,7 +180,7 @@ def test_a_failed_sync_ends_the_round_before_any_message_is_sent() -> None:
 def test_a_full_disk_ends_the_round() -> None:
     rig = Rig()
     leader = rig.elect()
-    rig.disks[leader].free = 0
+    rig.disks[leader].medium.health.full = True
     rig.propose(leader, b"x")
     with pytest.raises(StorageFailed):
         rig.run(100)
@@ -327,11 +327,11 @@ def test_a_crash_at_any_step_of_compaction_loses_nothing(power: bool) -> None:
         voter, disk = rig.voter(1), rig.disks[1]
         rig.propose(1, b"last")
         rig.run(10)
-        disk.die_at = disk.steps + step
+        disk.countdown = step
         try:
             for file in voter.compact():
                 file.sync()
-        except Killed:
+        except ProcessExit:
             pass
         rig.crash(1, power=power)
         rig.start(1)
@@ -407,15 +407,15 @@ def test_a_crash_at_any_step_of_a_snapshot_install_loses_nothing(power: bool) ->
         rig.crash(behind)
         fill(rig, 60)
         disk = rig.disks[behind]
-        disk.die_at = disk.steps + step
+        disk.countdown = step
         try:
             rig.start(behind)
             rig.run(500)
-        except Killed:
+        except ProcessExit:
             pass
         if behind in rig.nodes:
             rig.crash(behind, power=power)
-        disk.die_at = -1
+        disk.countdown = None
         rig.start(behind)
         assert rig.run(2_000, rig.is_converged)
         rig.check_acknowledged()

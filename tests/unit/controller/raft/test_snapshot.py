@@ -1,12 +1,11 @@
 """A snapshot is either complete or rejected, on disk and in transfer."""
 
-import random
-
 import pytest
 
 from controller.raft.barrier import StorageCorrupt, StorageFailed, sync_each
 from controller.raft.snapshot import IncomingSnapshot, Snapshot, SnapshotStore, decode_snapshot, encode_snapshot
-from tests.unit.controller.raft.disk import Killed, MemoryDisk
+from tests.sim.loop import ProcessExit
+from tests.unit.controller.raft.disk import VoterDisk
 
 ADVICE = "restore the directory /disk/.* from a backup"
 PATH = "snapshot"
@@ -18,7 +17,7 @@ def snapshot(last_index: int = 30) -> Snapshot:
 
 
 def test_a_saved_snapshot_loads_unchanged() -> None:
-    store = SnapshotStore(MemoryDisk(), PATH, 1000)
+    store = SnapshotStore(VoterDisk(), PATH, 1000)
     assert store.load() is None
     sync_each(store.save(snapshot()))
     assert store.load() == snapshot()
@@ -38,7 +37,7 @@ def test_any_damage_is_refused() -> None:
 
 
 def test_an_unreadable_snapshot_is_not_treated_as_missing() -> None:
-    disk = MemoryDisk()
+    disk = VoterDisk()
     disk.put(PATH, encode_snapshot(snapshot())[:-1])
     with pytest.raises(StorageCorrupt, match=ADVICE):
         SnapshotStore(disk, PATH, 1000).load()
@@ -47,15 +46,15 @@ def test_an_unreadable_snapshot_is_not_treated_as_missing() -> None:
 
 
 def test_a_crash_during_a_save_leaves_the_old_or_the_new_snapshot() -> None:
-    for step in range(1, 6):
-        disk = MemoryDisk()
+    for step in range(1, 8):
+        disk = VoterDisk(step)
         store = SnapshotStore(disk, PATH, 1000)
         sync_each(store.save(snapshot(10)))
-        disk.die_at = disk.steps + step
+        disk.countdown = step
         try:
             sync_each(store.save(snapshot(20)))
-        except Killed:
-            disk.power_loss(random.Random(step), scatter=True)
+        except ProcessExit:
+            disk.medium.lose_power()
         loaded = store.load()
         assert loaded is not None
         assert loaded.last_index in (10, 20)
@@ -63,7 +62,7 @@ def test_a_crash_during_a_save_leaves_the_old_or_the_new_snapshot() -> None:
 
 def test_a_state_beyond_the_limit_is_not_saved() -> None:
     with pytest.raises(StorageFailed):
-        sync_each(SnapshotStore(MemoryDisk(), PATH, 10).save(snapshot()))
+        sync_each(SnapshotStore(VoterDisk(), PATH, 10).save(snapshot()))
 
 
 def test_chunks_are_reassembled_into_the_file() -> None:
