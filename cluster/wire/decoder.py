@@ -26,7 +26,7 @@ from cluster.wire.schema import (
     columns,
     default_expression,
 )
-from cluster.wire.source import Source
+from cluster.wire.source import CodecGenerator, Source
 
 Decoder = Callable[[Buffer, int], tuple[Any, int]]
 #: Also takes a number of array elements, after each run of which it yields None. It yields its result last.
@@ -62,21 +62,16 @@ class _RunField(NamedTuple):
     path: tuple[str, ...]
 
 
-class _Generator:
+class _Generator(CodecGenerator):
     def __init__(self, cls: type[Message], version: int, *, is_stepwise: bool) -> None:
-        assert version in cls.versions, (cls, version)
-        self._cls = cls
-        self._version = version
-        self._flexible = version in cls.flexible
+        scope = {"uvarint": decode_uvarint, "skip_tags": skip_tags, "new": object.__new__}
+        super().__init__(cls, version, Source(scope, is_stepwise=is_stepwise))
         self._counts_elements = issubclass(cls, Request)
-        self._source = Source(
-            {"uvarint": decode_uvarint, "skip_tags": skip_tags, "new": object.__new__}, is_stepwise=is_stepwise
-        )
         #: Pending fixed-size fields, which are read with a single `unpack`.
         self._run: list[_RunField] = []
 
     def generate(self) -> Any:
-        source, label = self._source, f"{self._cls.__name__} v{self._version}"
+        source, label = self._source, self._label
         fields = source.fields
 
         def fail(failure: Exception, position: int) -> DecodeError:

@@ -32,7 +32,7 @@ from cluster.wire.schema import (
     columns,
     default_expression,
 )
-from cluster.wire.source import Source
+from cluster.wire.source import CodecGenerator, Source
 
 Encoder = Callable[[Any, list[Buffer], list[Buffer]], None]
 #: Also takes a number of array elements, after each run of which it yields None.
@@ -59,29 +59,23 @@ class _Pending(NamedTuple):
     path: tuple[str, ...]
 
 
-class _Generator:
+class _Generator(CodecGenerator):
     def __init__(self, cls: type[Message], version: int, *, is_stepwise: bool) -> None:
-        assert version in cls.versions, (cls, version)
-        self._cls = cls
-        self._version = version
-        self._flexible = version in cls.flexible
-        self._source = Source(
-            {
-                "UVARINT": UVARINT,
-                "uvarint": encode_uvarint,
-                "encode_tags": encode_tags,
-                "records_size": records_size,
-                "put_records": put_records,
-            },
-            is_stepwise=is_stepwise,
-        )
+        scope = {
+            "UVARINT": UVARINT,
+            "uvarint": encode_uvarint,
+            "encode_tags": encode_tags,
+            "records_size": records_size,
+            "put_records": put_records,
+        }
+        super().__init__(cls, version, Source(scope, is_stepwise=is_stepwise))
         #: Pending fixed-size values, which are written with a single `pack`.
         self._run: list[_Pending] = []
         #: The name of the function that the generated code calls to append bytes.
         self._put = "put"
 
     def generate(self) -> Any:
-        source, label = self._source, f"{self._cls.__name__} v{self._version}"
+        source, label = self._source, self._label
         fields = source.fields
 
         def fail(failure: Exception) -> EncodeError:

@@ -6,6 +6,8 @@ from functools import cache
 from struct import Struct
 from typing import Any
 
+from cluster.wire.schema import Message
+
 
 @cache
 def _big_endian(codes: str) -> Struct:
@@ -76,6 +78,18 @@ class Source:
         """Compile the lines and return the function named `function`."""
         exec(compile("\n".join(self._lines), filename, "exec"), self.scope)
         return self.scope.pop(function)
+
+
+class CodecGenerator:
+    """What the generators of an encoder and of a decoder know of one version of a message."""
+
+    def __init__(self, cls: type[Message], version: int, source: Source) -> None:
+        assert version in cls.versions, (cls, version)
+        self._cls = cls
+        self._version = version
+        self._flexible = version in cls.flexible
+        self._label = f"{cls.__name__} v{version}"
+        self._source = source
 
 
 def _identifier(codes: str) -> str:
