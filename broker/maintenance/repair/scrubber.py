@@ -61,10 +61,9 @@ class Scrubber:
 
     async def run(self) -> None:
         catalog = self._logs.catalog
-        origin_ms = catalog.running_ms() - self._clock.now_ms()
         while True:
             period_ms = self._properties.integer("blumfeld.log.scrub.backoff.ms")
-            running_ms = origin_ms + self._clock.now_ms()
+            running_ms = catalog.running_ms()
             window = next_window(catalog.scrubbed_until_ms, running_ms, period_ms)
             await self._clock.sleep_ms(max(window.end_ms - running_ms, 0))
             if self._bytes_per_second:

@@ -109,6 +109,7 @@ class Broker:
             flusher=self.flusher,
             clock=clock,
         )
+        self.logs.catalog.run_by(clock.now_ms)
         scrubber = Scrubber(
             logs=self.logs,
             clock=clock,
