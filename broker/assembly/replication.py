@@ -135,8 +135,8 @@ class ReplicationParts:
             throttles=lambda *replica: throttles.buckets_for(*replica) + move_throttles.buckets_for(*replica),
             followers_serve_reads=process.properties.string("replica.selector.class") == RACK_AWARE,
         )
+        leader_streams.watch(self.peers)
         leader_streams.watch(self.failover)
-        leader_streams.on_opened, leader_streams.on_closed = self.peers.on_stream_opened, self.peers.on_stream_closed
         return IsrUpdater(
             broker_id=config.node_id,
             replicas=replicas,

@@ -157,7 +157,7 @@ class PeerTable:
         if (row := self._brokers.get(broker_id)) is not None:
             row.hung_up_ms = None
 
-    def on_stream_closed(self, broker_id: int) -> None:
+    def on_stream_broken(self, broker_id: int) -> None:
         """A follower's stream has ended. After a silence that is no evidence, as either side may have timed out."""
         row, now_ms = self._brokers.get(broker_id), self.clock.now_ms()
         if row is not None and now_ms - row.heard_ms < self.timeouts.silence_ms - ATTEMPT_MS:

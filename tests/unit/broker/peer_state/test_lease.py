@@ -136,7 +136,7 @@ def test_silent_followers_are_dead_only_if_they_closed_their_streams_within_the_
     actions = {
         "respond": lambda broker: peers.on_response(broker, clock.now_ms(), WALL_MS, 10),
         "open": lambda broker: peers.on_stream_opened(broker.broker_id),
-        "close": lambda broker: peers.on_stream_closed(broker.broker_id),
+        "close": lambda broker: peers.on_stream_broken(broker.broker_id),
         "fail": lambda broker: peers.on_failure(broker, clock.now_ms(), is_port_closed=False),
         "wait": lambda _: leader.run(LEASE_MS // 2),
         "stall": lambda _: clock.advance(LEASE_MS),
