@@ -49,6 +49,7 @@ UNAUTHENTICATED_BYTES_MAX: Final = 64 * 1024
 _BACKLOG: Final = 1024
 #: How long a handler may keep running after its stream broke.
 _HANDLER_END_S: Final = 5.0
+_REVOCATION_CHECK_S: Final = 1.0
 _REASON_CHARS_MAX: Final = 500
 _CONTENT_TYPE: Final = ("content-type", "application/grpc")
 _RESPONSE_HEADERS: Final = ((":status", "200"), _CONTENT_TYPE)
@@ -302,6 +303,9 @@ class LoopNet:
             self._warn(incoming.address, f"{method[:60]} as {peer[:40]}: {refusal}")
             stream.finish((*_RESPONSE_HEADERS, *_error_trailers(_UNAUTHENTICATED, refusal)))
             return
+        if not incoming.is_watched and (incoming.is_tls or incoming.has_tried_login):
+            incoming.is_watched = True
+            self._end_when_revoked(stream.connection, incoming.caller, incoming.address)
         self._lift_limits(stream.connection)
         if (call := self._calls.get(method)) is not None:
             self._run(self._serve_call(call, peer, stream))
@@ -309,6 +313,17 @@ class LoopNet:
             self._run(self._serve_stream(handler, peer, stream))
         else:
             stream.finish((*_RESPONSE_HEADERS, *_error_trailers(_UNIMPLEMENTED, f"/{method} is not served here")))
+
+    def _end_when_revoked(self, connection: Http2Connection, caller: Caller, address: Endpoint) -> None:
+        """A stream is authorized only when it is opened, and can stay open for ever."""
+        if connection not in self._connections:
+            return
+        if (reason := caller.revocation()) is None:
+            loop = asyncio.get_running_loop()
+            loop.call_later(_REVOCATION_CHECK_S, self._end_when_revoked, connection, caller, address)
+        else:
+            self._warn(address, reason)
+            connection.abort(reason)
 
     def _run(self, work: Coroutine[Any, Any, None]) -> None:
         task = asyncio.ensure_future(work)
@@ -393,6 +408,8 @@ class _Incoming:
         self.caller: Caller | None = None
         #: Each connection may attempt authentication only once.
         self.has_tried_login = False
+        #: Whether the connection is checked regularly for a revoked right.
+        self.is_watched = False
 
     def on_open(self, stream: Http2Stream, headers: Headers) -> None:
         self._net.on_open(stream, headers, self)

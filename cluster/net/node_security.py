@@ -42,6 +42,10 @@ class Caller(Protocol):
         """Return why the peer may not call `method` as the node `name`, or None if it may."""
         ...
 
+    def revocation(self) -> str | None:
+        """Return why the user of the peer's login or certificate may no longer act as a node, or None."""
+        ...
+
     async def serve_login(self, stream: Stream) -> None:
         """Run the server side of the authentication. Raises LoginFailed and StreamBroken."""
         ...
@@ -83,6 +87,9 @@ class NoSecurity:
         return Port("the port for nodes", nodes)
 
     def refusal(self, name: str, method: str, key: str | None) -> str | None:
+        return None
+
+    def revocation(self) -> str | None:
         return None
 
     async def serve_login(self, stream: Stream) -> None:

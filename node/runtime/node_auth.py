@@ -35,7 +35,7 @@ from cluster.net.identity import CertificateExpiry, CertificateNames, authentica
 from cluster.net.node_security import Caller, Credentials, LoginFailed, NoSecurity
 from cluster.net.port import Connect, NodeServer, Port
 from cluster.seams import Stream
-from cluster.security.acls import AclOperation
+from cluster.security.acls import Acl, AclOperation
 from cluster.security.principals import user
 
 if TYPE_CHECKING:
@@ -193,6 +193,8 @@ class _Caller:
         self._node_names: list[str] | None = None
         #: Why the connection is not authenticated as a node, or None once it is.
         self._rejection: str | None = f"this node expects {link.protocol} from other nodes"
+        #: The principal that was accepted for its ClusterAction, and the ACLs under which that was last checked.
+        self._grant: tuple[str, frozenset[Acl]] | None = None
         self._lacks_tls = link.tls is not None and tls is None
         if link.tls is not None and tls is not None and link.sasl is None:
             peer = link.tls.peer(tls)
@@ -207,7 +209,7 @@ class _Caller:
 
     def refusal(self, name: str, method: str, key: str | None) -> str | None:
         auth = self._auth
-        if self._rejection is None or (method == PROBE and auth.is_own_key(key)):
+        if (self._rejection is None and self.revocation() is None) or (method == PROBE and auth.is_own_key(key)):
             return None
         if self._node_names is not None:
             if authenticates(self._node_names, name):
@@ -218,6 +220,14 @@ class _Caller:
         if auth.is_own_key(key) or auth.needs_no_key(name, method):
             return None
         return "the caller did not present this broker's key, which nodes get from the controllers"
+
+    def revocation(self) -> str | None:
+        if self._grant is None:
+            return None
+        principal, acls = self._grant
+        if acls is not self._auth.image().acls:
+            self._on_authenticated(principal, None)
+        return self._rejection
 
     async def serve_login(self, stream: Stream) -> None:
         sasl = self._link.sasl
@@ -236,7 +246,7 @@ class _Caller:
         is_for_a_node = bool(peer.hosts) and (
             peer.hosts == own.hosts or any(is_valid_for(peer.hosts, host) for host in self._auth.node_hosts())
         )
-        if (own.principal == _NO_NAME and is_for_a_node) or self._auth.has_cluster_action(_NO_NAME, self._host):
+        if (own.principal == _NO_NAME and is_for_a_node) or self._has_cluster_action(_NO_NAME):
             self._rejection = None
         else:
             self._rejection = (
@@ -245,10 +255,16 @@ class _Caller:
             )
 
     def _on_authenticated(self, principal: str, own_principal: str | None) -> None:
-        if principal == own_principal or self._auth.has_cluster_action(principal, self._host):
+        if principal == own_principal or self._has_cluster_action(principal):
             self._rejection = None
         else:
             self._rejection = f"{principal} may not act as a node: add it to super.users, or allow it ClusterAction"
+
+    def _has_cluster_action(self, principal: str) -> bool:
+        is_allowed = self._auth.has_cluster_action(principal, self._host)
+        if is_allowed or self._grant is not None:
+            self._grant = principal, self._auth.image().acls
+        return is_allowed
 
 
 def node_key(broker: BrokerImage) -> str:

@@ -18,7 +18,7 @@ from cluster.net import loop_net
 from cluster.net.grpc_net import GrpcNet
 from cluster.net.http2 import PREFACE
 from cluster.net.loop_net import LoopNet
-from cluster.seams import Unavailable
+from cluster.seams import StreamBroken, Unavailable
 from cluster.security.acls import Acl, AclOperation, AclResourceType, PatternType, Permission
 from cluster.security.scram import ScramMechanism, credential, salted_password
 from cluster.timeouts import Timeouts
@@ -188,8 +188,7 @@ def test_a_plaintext_login_is_rejected_on_a_tls_listener():
     run(scenario)
 
 
-@pytest.mark.long
-@pytest.mark.parametrize(
+with_another_user = pytest.mark.parametrize(
     ("own", "alice", "principal"),
     [
         (SECURED["plain"], speaking("SASL_PLAINTEXT") | login(user="alice", password="tea"), "User:alice"),
@@ -197,19 +196,46 @@ def test_a_plaintext_login_is_rejected_on_a_tls_listener():
     ],
     ids=["login", "certificate"],
 )
-def test_another_user_is_accepted_as_a_node_only_where_kafka_would_allow_it(own, alice, principal):
-    def may_act_from(host):
-        entry = Acl(
-            resource_type=AclResourceType.CLUSTER,
-            resource_name="kafka-cluster",
-            pattern_type=PatternType.LITERAL,
-            principal=principal,
-            host=host,
-            operation=AclOperation.CLUSTER_ACTION,
-            permission=Permission.ALLOW,
-        )
-        return frozenset({entry})
 
+
+def may_act_from(host, principal):
+    entry = Acl(
+        resource_type=AclResourceType.CLUSTER,
+        resource_name="kafka-cluster",
+        pattern_type=PatternType.LITERAL,
+        principal=principal,
+        host=host,
+        operation=AclOperation.CLUSTER_ACTION,
+        permission=Permission.ALLOW,
+    )
+    return frozenset({entry})
+
+
+@pytest.mark.long
+@with_another_user
+def test_a_user_that_loses_cluster_action_loses_its_connections_as_a_node(own, alice, principal, monkeypatch):
+    monkeypatch.setattr(loop_net, "_REVOCATION_CHECK_S", 0.01)
+
+    async def scenario():
+        async with serving(own | AUTHORIZER) as cluster:
+            cluster.image = replace(cluster.image, acls=may_act_from("127.0.0.1", principal))
+            user, node = cluster.node("broker-2", alice), cluster.node("broker-3", own)
+            await user.call(cluster.endpoint, ECHO, b"x", CALL_TIMEOUT_MS)
+            revoked, kept = [await each.open(cluster.endpoint, TALK, CALL_TIMEOUT_MS) for each in (user, node)]
+            cluster.image = replace(cluster.image, acls=frozenset())
+            with pytest.raises(Unavailable):
+                await user.call(cluster.endpoint, ECHO, b"x", CALL_TIMEOUT_MS)
+            with pytest.raises(StreamBroken):
+                await asyncio.wait_for(revoked.recv(), CALL_TIMEOUT_MS / 1000)
+            await kept.send(b"x")
+            assert await kept.recv() == b"x"
+
+    run(scenario)
+
+
+@pytest.mark.long
+@with_another_user
+def test_another_user_is_accepted_as_a_node_only_where_kafka_would_allow_it(own, alice, principal):
     async def refusal(values, acls=frozenset()):
         async with serving(own | values) as cluster:
             cluster.image = replace(cluster.image, acls=acls)
@@ -217,8 +243,8 @@ def test_another_user_is_accepted_as_a_node_only_where_kafka_would_allow_it(own,
 
     async def scenario():
         assert f"{principal} may not act as a node" in await refusal(AUTHORIZER)
-        assert await refusal(AUTHORIZER, may_act_from("10.0.0.1"))
-        assert await refusal(AUTHORIZER, may_act_from("127.0.0.1")) is None
+        assert await refusal(AUTHORIZER, may_act_from("10.0.0.1", principal))
+        assert await refusal(AUTHORIZER, may_act_from("127.0.0.1", principal)) is None
         assert await refusal(AUTHORIZER | {"super.users": principal}) is None
         assert await refusal({}) is None
 
