@@ -189,12 +189,7 @@ class BackupAdmin(Admin):
                 configs[result.resource_name] = None if result.error_code else own
             return configs
 
-        try:
-            return await self._cluster.retrying(attempt, deadline, _READ_RETRIABLE)
-        except KafkaError as error:
-            if error.code is not ErrorCode.UNSUPPORTED_VERSION:
-                raise
-            return {}
+        return await self._cluster.retrying(attempt, deadline, _READ_RETRIABLE)
 
     async def all_group_offsets(
         self,

@@ -55,15 +55,17 @@ class GroupConfigCopy:
 
     async def _read(self) -> tuple[dict[tuple[str, str], str], Collection[str]]:
         """Return the value for each group and key, and what this user may not read."""
+        cure = "grant DescribeConfigs on the cluster and the groups, or use `blumfeld group config`"
         with at_source():
             try:
                 configs = await self._source.group_configs(self._groups.matches)
             except KafkaError as error:
-                if error.code is not ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
+                if error.code is ErrorCode.UNSUPPORTED_VERSION:
+                    cure = "Kafka lists them only from 4.1 on, so if a group has any, use `blumfeld group config`"
+                elif error.code is not ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
                     raise
                 configs = {"all groups": None}
         if denied := {group for group, values in configs.items() if values is None}:
-            cure = "grant DescribeConfigs on the cluster and the groups, or use `blumfeld group config`"
             self._note(f"not copied: the configs of {some_of(denied)} -> {cure}")
         return {(group, key): it for group, values in configs.items() for key, it in (values or {}).items()}, denied
 

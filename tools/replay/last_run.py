@@ -1,10 +1,35 @@
 """Compares the ledger with the last transaction of a topic's replays, which the coordinator keeps for about a week."""
 
+from typing import Final
+
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.topic_names import REPLAY_LEDGER
 from tools.backup.calls import BackupAdmin
 from tools.backup.records import RecordReader
 from tools.backup.replay_copy import LEDGER_PARTITION
+from tools.backup.restore import some_of
+
+TRANSACTIONAL_ID_PREFIX: Final = "blumfeld-replay."
+#: A copy goes on without its warning if a coordinator is offline for this long.
+_LISTING_TIMEOUT_MS: Final = 2000
+
+
+async def describe_missing_ledger(admin: BackupAdmin) -> str | None:
+    """Return a warning if topics were replayed and the ledger is gone. A copy of the cluster cannot notice that."""
+    try:
+        ledger = (await admin.describe_topics([REPLAY_LEDGER]))[REPLAY_LEDGER]
+        if not isinstance(ledger, KafkaError) or ledger.code is not ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            return None
+        names = [each.transactional_id for each in await admin.list_transactions(timeout_ms=_LISTING_TIMEOUT_MS)]
+    except KafkaError:
+        return None
+    topics = {name.removeprefix(TRANSACTIONAL_ID_PREFIX) for name in names if name.startswith(TRANSACTIONAL_ID_PREFIX)}
+    if not topics:
+        return None
+    return (
+        f"{REPLAY_LEDGER} is missing, so in the copy all that replays of {some_of(topics)} have sent counts as unsent "
+        "-> preview the first replay there, and choose its records with filters"
+    )
 
 
 async def is_first_run(admin: BackupAdmin, transactional_id: str) -> bool:

@@ -29,7 +29,7 @@ from tools.backup.replay_copy import create_ledger
 from tools.backup.replay_entries import LOST_UNTIL, UNTRANSLATED
 from tools.positions import Beginning, Position
 from tools.replay.dead_letters import DeadLetter, dead_letter_of
-from tools.replay.last_run import is_first_run, lost_until_ms
+from tools.replay.last_run import TRANSACTIONAL_ID_PREFIX, is_first_run, lost_until_ms
 from tools.replay.ledger import (
     LEDGER_TOPIC,
     REDRIVE_GROUP_PREFIX,
@@ -46,7 +46,6 @@ from tools.search.scan import Offsets, Scan, bounds, open_transaction_notes
 from tools.search.selection import Selection
 from tools.search.time_range import TimeRange
 
-TRANSACTIONAL_ID_PREFIX: Final = "blumfeld-replay."
 RECORDS_PER_TRANSACTION = 500
 _BYTES_PER_TRANSACTION: Final = 16 * 2**20
 _TRANSACTION_TIMEOUT_MS: Final = 60_000

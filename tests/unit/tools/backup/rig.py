@@ -54,7 +54,7 @@ class Rig(BackupAdmin):
         self.topic_id, self.cluster_id = Uuid(b"1" * 16), "first"
         self.config = {"cleanup.policy": "delete", "delete.retention.ms": "86400000"}
         self.before_fetch = lambda: None
-        self.other_topics, self.given_up = {}, []
+        self.other_topics, self.given_up, self.transactional_ids = {}, [], []
         self.set_log(*batches, start=start)
 
     def set_log(self, *batches, start=0):
@@ -101,6 +101,9 @@ class Rig(BackupAdmin):
     async def describe_topics(self, names):
         """Only the replay ledger is asked for."""
         return {name: failure(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, name) for name in names}
+
+    async def list_transactions(self, **_):
+        return [SimpleNamespace(transactional_id=each) for each in self.transactional_ids]
 
     async def list_groups(self):
         return []

@@ -446,3 +446,13 @@ def test_an_old_record_format_is_refused_by_name(tmp_path):
     source.fetch_batches = fetch_old
     with pytest.raises(BackupError, match="t/0 has records of format 1"):
         source.back_up()
+
+
+def test_a_backup_names_the_replays_whose_ledger_was_deleted(tmp_path, monkeypatch, capsys):
+    source = Rig(tmp_path, batch_at(0, "a"))
+    monkeypatch.setattr(run, "_connected", lambda _: nullcontext(source))
+    monkeypatch.setattr(run, "use_current_broker", lambda *_: asyncio.sleep(0))
+    for transactional_id, is_named in (("billing", False), ("blumfeld-replay.dlq", True)):
+        source.transactional_ids = [transactional_id]
+        asyncio.run(run.backup(SimpleNamespace(timeout_ms=1), tmp_path / "backup", full=False))
+        assert ("is missing, so in the copy all that replays of" in capsys.readouterr().out) == is_named
