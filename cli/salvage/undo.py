@@ -165,7 +165,10 @@ async def _make_plan(admin: BackupAdmin, directories: Sequence[Path], topic: str
     cluster = await admin.describe_cluster()
     read = {_broker_of(each, cluster.cluster_id) for each in directories}
     for node_id in sorted({each.node_id for each in cluster.fenced} - read):
-        echo(f"warning: broker {node_id} is down, so records that were erased in its last seconds may be restored")
+        echo(
+            f"warning: broker {node_id} is down, so records that were erased in its last seconds may be restored -> "
+            "name its directory too, or repeat such an erasure in the new topic"
+        )
     has_all_brokers = all(each.node_id in read for each in (*cluster.brokers, *cluster.fenced))
     is_living = not isinstance(living, KafkaError) and living.topic_id == topic_id
     return Plan(logs, is_living, has_all_brokers, bool(notes), replication_factor)

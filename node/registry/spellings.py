@@ -1,6 +1,7 @@
 """Finds the version that is a given schema in another spelling, without parsing the subject's history."""
 
 import hashlib
+import logging
 from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
 from typing import Final
@@ -8,6 +9,8 @@ from typing import Final
 from client.schemas.format import InvalidSchema, Schema, outline
 from node.registry.content import Content
 from node.registry.records import Entry
+
+log = logging.getLogger(__name__)
 
 #: A registration compares the newest versions with the same outline, at most this many. Missing an older spelling costs
 #: a new version, whereas a lookup would fail, so a lookup compares them all.
@@ -40,7 +43,15 @@ def find_respelling(
                 return entry
         return None
 
-    return find(False) or (find(True) if is_lookup and content.schema_type == "PROTOBUF" else None)
+    found = find(False)
+    if found is None and is_lookup and content.schema_type == "PROTOBUF" and (found := find(True)) is not None:
+        log.warning(
+            "a client got version %d of the subject %s for a schema whose nested messages have other indexes, so "
+            "records whose type is a nested message will be misread -> register the descriptor, or declare maps last",
+            found.version,
+            found.subject,
+        )
+    return found
 
 
 def _with_outline_of(content: Content, entries: Iterable[Entry]) -> Iterator[Entry]:

@@ -14,6 +14,7 @@ from node.registry.content import Content
 from node.registry.parsing import SchemaCache
 from node.registry.registration import Subject
 from node.registry.state import State
+from tests.known_faults import KNOWN_FAULT, known_fault
 
 RULE = {"name": "positive", "kind": "CONDITION", "mode": "WRITE", "type": "CEL", "expr": "message > 0"}
 
@@ -303,3 +304,61 @@ def test_a_writer_of_an_earlier_version_is_not_refused_for_its_indexes(call):
     schemas = (text, f"{text} message Added {{}}", descriptor)
     responses = [call("POST /subjects/s/versions", schemaType="PROTOBUF", schema=each) for each in schemas]
     assert responses == [{"id": 1}, {"id": 2}, {"id": 1}]
+
+
+MAP_BEFORE_MESSAGE = 'syntax = "proto3"; message A { map<int32, A> a = 1;%s\n message B {} }'
+
+
+def look_up_descriptor(call):
+    """Register a file as text, and look up its descriptor, in which B has another index."""
+    descriptor = format.parse("PROTOBUF", MAP_BEFORE_MESSAGE % " // entry message at index 0").formatted("serialized")
+    assert call("POST /subjects/s/versions", schemaType="PROTOBUF", schema=MAP_BEFORE_MESSAGE % "") == {"id": 1}
+    return call("POST /subjects/s", schemaType="PROTOBUF", schema=descriptor)
+
+
+def test_a_lookup_that_finds_other_indexes_is_logged_with_its_cure(call, caplog):
+    assert look_up_descriptor(call)["id"] == 1
+    assert "version 1 of the subject s" in caplog.text
+    assert "register the descriptor" in caplog.text
+    caplog.clear()
+    assert call("POST /subjects/s", schemaType="PROTOBUF", schema=MAP_BEFORE_MESSAGE % " // a remark")["id"] == 1
+    assert not caplog.text
+
+
+@known_fault
+def test_a_lookup_finds_no_schema_whose_messages_have_other_indexes(call):
+    found = look_up_descriptor(call)
+    assert found == 40403 or "message AEntry" in found["schema"], KNOWN_FAULT
+
+
+@known_fault
+def test_another_spelling_of_an_old_version_is_no_new_version(call):
+    def spelled(number):
+        return f'syntax = "proto3"; option java_package = "v{number}"; message A {{ A a = 1; }}'
+
+    for number in range(1, 11):
+        assert call("POST /subjects/s/versions", schemaType="PROTOBUF", schema=spelled(number)) == {"id": number}
+    descriptors = {each: format.parse("PROTOBUF", spelled(each)).formatted("serialized") for each in (1, 10)}
+    assert call("POST /subjects/s/versions", schemaType="PROTOBUF", schema=descriptors[10]) == {"id": 10}
+    assert call("POST /subjects/s/versions", schemaType="PROTOBUF", schema=descriptors[1]) == {"id": 1}, KNOWN_FAULT
+
+
+@known_fault
+@pytest.mark.long
+def test_a_request_that_computes_for_long_lets_other_requests_run(call, monkeypatch):
+    monkeypatch.setattr(app, "_PROCESSOR_TIME_S_MAX", 0.3)
+    old = {"type": "object", "patternProperties": {"^(a+)+$": {}}}
+    call("POST /subjects/s/versions", schema=json.dumps(old), schemaType="JSON")
+    change, turns = MemoryStore.change, []
+
+    async def change_beside_other_work(*arguments):
+        other_work = asyncio.get_running_loop().call_later(0.01, turns.append, "other work")
+        try:
+            return await change(*arguments)
+        finally:
+            other_work.cancel()
+
+    monkeypatch.setattr(MemoryStore, "change", change_beside_other_work)
+    new = old | {"properties": {"a" * 60 + "!": {"type": "string"}}}
+    assert call("POST /subjects/s/versions", schema=json.dumps(new), schemaType="JSON") == 42209
+    assert turns, KNOWN_FAULT
