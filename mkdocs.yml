@@ -43,6 +43,7 @@ nav:
       - docs/limits.md
   - Troubleshooting:
       - docs/troubleshooting.md
+      - docs/known-faults.md
       - docs/no-leader.md
       - docs/disk-problems.md
       - docs/corrupt-logs.md

@@ -24,6 +24,7 @@ from testkit.local.free_ports import free_ports
 from tests.e2e.cutting_link import cutting_link
 from tests.e2e.harness import BLUMFELD, blumfeld, running_cluster, wait_for
 from tests.e2e.test_rest_proxy import PAGE, Proxy
+from tests.known_faults import KNOWN_FAULT, known_fault
 
 MANUAL = {"auto.commit.enable": False}
 
@@ -112,6 +113,20 @@ def test_no_record_comes_again_to_a_caller_that_closes_each_connection(proxies, 
     path = f"{proxy.instance(topic, topic)}/records?count=1&timeout=60000"
     read = [proxy.call("GET", path, headers={"connection": "close"})[0]["offset"] for _ in range(20)]
     assert read == list(range(20))
+
+
+@known_fault
+def test_a_group_that_has_never_committed_starts_at_the_end_each_time(proxies):
+    proxy, topic = proxies["http"].api, proxies["http"].api.topic()
+    starts = []
+    for value in ("first", "second"):
+        uri = proxy.instance(topic, topic, **MANUAL, **{"auto.offset.reset": "latest"})
+        # Without a timeout, a first read waits for its group.
+        starts.append([each["value"] for each in proxy.call("GET", f"{uri}/records")])
+        proxy.write(topic, [value])
+        read_until(proxy, [uri], value)
+        proxy.call("DELETE", uri)
+    assert starts == [[], []], KNOWN_FAULT
 
 
 @pytest.mark.parametrize("is_automatic", [False, True])

@@ -12,6 +12,7 @@ from client.producer.producer import Producer
 from cluster.errors import KafkaError
 from cluster.ids import Endpoint, TopicPartition
 from tests.guarantees.rows import started
+from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.sim.differing_inputs import DAY_MS
 from tests.sim.test_guarantees import Site
 
@@ -122,6 +123,26 @@ def test_a_leader_whose_records_reach_no_follower_is_replaced_and_does_not_retur
 
     settings = {"replica.lag.time.max.ms": str(lag_ms), "leader.imbalance.check.interval.seconds": "5"}
     Site(seed=2, failing="brokers", settings=settings).run(story)
+
+
+@known_fault
+def test_a_broker_whose_link_has_dropped_records_replaces_a_leader_behind_a_blocked_link():
+    async def story(site):
+        await site.admin.create_topic(NewTopic(name=KEY.topic, assignments=[[1, 2, 3]]))
+        site.world.network.size_limits["node-1"] = 4000
+        await write_large(site)
+        site.world.network.size_limits.clear()
+        await site.until(lambda: len(state(site).isr) == 3)
+        leader = state(site).leader
+        assert leader != 1
+        for node in (5 - leader, 1):
+            await site.down({node: "stop"})
+        await site.until(lambda: state(site).isr == (leader,))
+        block(site, 1, leader)
+        site.up(1)
+        assert await site.world.wait_for(lambda: state(site).leader == 1, 60), KNOWN_FAULT
+
+    run(story)
 
 
 def active_controller(site):

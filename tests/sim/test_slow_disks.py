@@ -9,10 +9,12 @@ import pytest
 from cluster.metadata.commands import AllocateProducerIds
 from cluster.seams import NotLeader, UnknownOutcome
 from cluster.wire.messages.topics import CreateTopicsRequest, DeleteTopicsRequest
+from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.sim.clients import creatable
 from tests.sim.run import RECOVERY_S, START_S, recover, run_story
 from tests.sim.scenario import NODES, StoredPlan, draw_with_stored_topics
 from tests.sim.stored_topics import StoredTopics
+from tests.sim.tiered_cluster import TieredCluster
 from tests.sim.wire import Weather
 from tests.sim.workload import Workload
 from tests.sim.world import World
@@ -162,6 +164,27 @@ def test_a_follower_that_truncates_waits_for_a_slow_disk_beside_the_loop(seed):
         assert any(log.generation for log in logs_of(world, node).values())
 
     run_on_slow_disks(world, story)
+
+
+@known_fault
+def test_a_repair_waits_for_the_disk_beside_the_loop():
+    async def story(lab):
+        await lab.create(remote_storage_enable=False)
+        await lab.write(range(30))
+        await asyncio.sleep(8)
+        node = lab.state().replicas[-1]
+        medium, path = lab.world.machines[node].media["broker"], lab.replica(node).log.segments.first.path(".log")
+        medium.evict()
+        medium.blocking_calls.clear()
+        await asyncio.sleep(5)
+        assert not medium.blocking_calls
+        medium.find(path).rot[100] = 1
+        await lab.until(lambda: not medium.find(path).rot)
+        await asyncio.sleep(3)
+        assert not medium.blocking_calls, KNOWN_FAULT
+
+    properties = {"blumfeld.log.scrub.backoff.ms": "1000", "log.flush.offset.checkpoint.interval.ms": "1000"}
+    TieredCluster(properties).run(story)
 
 
 def test_after_a_crash_a_job_syncs_the_empty_segments():

@@ -7,6 +7,7 @@ succeed with the files of all brokers, unless the history has destroyed records 
 import asyncio
 import os
 import random
+from contextlib import suppress
 from itertools import count, product
 from types import SimpleNamespace
 
@@ -18,7 +19,8 @@ from client.admin.admin import ConfigChange, ConfigResource, ResourceType
 from client.consumer.consumer import Consumer
 from client.producer.producer import Producer
 from cluster.ids import TopicPartition
-from tests.sim.tiered_cluster import TieredCluster
+from tests.known_faults import KNOWN_FAULT, known_fault
+from tests.sim.tiered_cluster import TieredCluster, values
 from tools.backup.calls import BackupAdmin
 
 NODES, PARTITIONS = (1, 2, 3), (0, 1)
@@ -172,3 +174,28 @@ def test_undo_succeeds_only_with_what_a_consumer_saw_and_costs_no_segment(tmp_pa
     lab = TieredCluster({"log.cleaner.backoff.ms": "300"}, seed=number + 1)
     monkeypatch.setattr(undo, "BackupAdmin", lambda _: lab.client(BackupAdmin))
     lab.run(lambda _: History(lab, number, tmp_path).check())
+
+
+@known_fault
+def test_undo_restores_no_record_that_was_erased_just_before_its_leader_died(tmp_path, monkeypatch, capsys):
+    lab = TieredCluster()
+    monkeypatch.setattr(undo, "BackupAdmin", lambda _: lab.client(BackupAdmin))
+
+    async def story(_):
+        await lab.create(remote_storage_enable=False, min_insync_replicas=1, segment_bytes=2**20)
+        await lab.write(range(10))
+        await lab.delete_before(5)
+        lab.kill(leader := lab.state().leader)
+        await lab.until(lambda: lab.state().leader not in (leader, -1))
+        await lab.admin.delete_topics(["t"])
+        await asyncio.sleep(3)
+        History(lab, 0, tmp_path).export()
+        directories = [tmp_path / str(node) for node in NODES if node != leader]
+        with suppress(CommandFailed):
+            await undo.restore_deleted(SimpleNamespace(config=dict, timeout_ms=5000), directories, "t", "", "new")
+        assert "may be restored -> name its directory too" in capsys.readouterr().out
+        restored = await lab.read(TopicPartition("new", 0))
+        assert restored[-5:] == values(range(5, 10))
+        assert len(restored) == 5, KNOWN_FAULT
+
+    lab.run(story)

@@ -29,6 +29,7 @@ from cluster.wire.schema import ArrayOf, Fixed, Struct, Variable, columns
 from controller.decision import Context
 from controller.machine import decide
 from tests.fakes.work import longest_turn
+from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.unit.broker.api.guards.guarded import GuardedBroker, entry
 from tests.unit.broker.api.guards.requests import TOPIC, sample_requests
 from tests.unit.broker.api.rig import cluster_image, partition_image, topic_id
@@ -248,3 +249,14 @@ def test_work_that_is_not_sliced_is_proportional_to_its_elements(tmp_path, name,
     serve(tmp_path / "first", name, who, 1)
     _, lines = serve(tmp_path / "large", name, who, 2 * LARGE)
     assert lines < LINES_PER_ELEMENT_MAX * 2 * LARGE
+
+
+@known_fault
+@pytest.mark.long
+def test_the_longest_turn_of_a_fetch_does_not_grow_with_its_partitions(tmp_path, monkeypatch):
+    name = "Fetch.topics.partitions"
+    serve(tmp_path / "first", name, "admin", 1)
+    monkeypatch.setattr(steps, "WORK_PER_STEP", STEP)
+    _, small = serve(tmp_path / "small", name, "admin", SMALL)
+    _, large = serve(tmp_path / "large", name, "admin", LARGE)
+    assert large - small < 2 * (LARGE - SMALL) + small // 10, KNOWN_FAULT

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from cli.container import __main__ as entry_point
 from cli.container.__main__ import HEALTH_FILE
 from cli.container.settings import plaintext_listener, read_container
 from cluster.config.container import DEFAULT_SETTINGS, TopicToCreate
@@ -18,6 +19,7 @@ from cluster.wire.headers import encode_request, encode_response
 from cluster.wire.messages.cluster_admin import DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse
 from deploy import health
 from node.runtime import readiness_file
+from tests.known_faults import KNOWN_FAULT, known_fault
 
 
 def mount(root: Path, name: str, text: str) -> None:
@@ -114,6 +116,18 @@ def test_readiness_requires_a_recent_ready_state_from_the_broker(tmp_path, monke
         assert (health.main(), health.main(["--serving"])) == (1 if expected else 0, 0)
     assert expected in capsys.readouterr().out
     assert health.main() == 1
+
+
+@known_fault
+def test_a_container_that_runs_another_program_is_healthy(tmp_path, monkeypatch):
+    started = []
+    monkeypatch.setattr(entry_point, "HEALTH_FILE", tmp_path / "node")
+    monkeypatch.setattr(health, "FILE", tmp_path / "node")
+    monkeypatch.setattr(entry_point.signal, "signal", lambda *_: None)
+    monkeypatch.setattr(os, "execvp", lambda program, _: started.append(program))
+    entry_point.main(["/bin/sleep", "60"])
+    assert started == ["/bin/sleep"]
+    assert health.main(["--serving"]) == 0, KNOWN_FAULT
 
 
 def test_the_file_of_kafka_server_start_is_read_instead_of_any_other(tmp_path: Path) -> None:

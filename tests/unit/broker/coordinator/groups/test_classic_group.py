@@ -16,6 +16,7 @@ from cluster.wire.messages.consumer_protocol import ConsumerProtocolSubscription
 from cluster.wire.messages.groups import LeaveGroupRequest, MemberIdentity
 from cluster.wire.messages.internal_records import GroupMetadataKey, GroupMetadataValue
 from cluster.wire.schema import Request
+from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.unit.broker.coordinator.groups.classic_rig import WALL_MS, ShardClient, StoringWaiter, context
 from tests.unit.broker.coordinator.groups.classic_table import (
     INSTANCE,
@@ -352,6 +353,19 @@ def test_the_old_id_of_a_static_member_is_fenced() -> None:
     assert code_of(waiting.answer()) == ErrorCode.FENCED_INSTANCE_ID
     again = client.send(heartbeat(GROUP, prepared.static, prepared.generation, instance_id=INSTANCE), 4)
     assert code_of(again.answer()) == ErrorCode.FENCED_INSTANCE_ID
+
+
+@known_fault
+def test_a_static_member_that_restarts_in_a_rebalance_is_not_fenced_by_the_next_coordinator() -> None:
+    client = ShardClient()
+    prepared = stable(client, GROUP)
+    assert client.send(join(GROUP, prepared.leader), 9).waits()
+    restarted = client.send(join(GROUP, instance_id=INSTANCE), 9)
+    client.send(join(GROUP, prepared.follower), 9)
+    member_id = generation_of(restarted).member_id
+    client.fail_over()
+    again = client.send(join(GROUP, member_id, instance_id=INSTANCE), 9)
+    assert again.waits() or code_of(again.answer()) != ErrorCode.FENCED_INSTANCE_ID, KNOWN_FAULT
 
 
 def test_a_static_member_that_changes_the_protocol_of_the_group_makes_it_rebalance() -> None:
