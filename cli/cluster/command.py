@@ -73,8 +73,8 @@ def balance(throttle: int, dry_run: bool, target: Target) -> None:
 def drain(broker: int, throttle: int, dry_run: bool, target: Target) -> None:
     """Move all replicas of BROKER, which may be down, to the other brokers.
 
-    It works like `balance`. The broker stays registered, and can receive replicas of new topics. Automatic
-    balancing moves nothing to it until you run `balance` or `remove`.
+    It works like `balance`. The broker stays registered. Until you run `balance` or `remove`, automatic balancing
+    moves nothing to it, and new topics avoid it if enough other brokers are in service.
     """
     from cli.cluster import moves
 
