@@ -70,7 +70,7 @@ def test_short_pauses_of_a_leader_lose_nothing(tmp_path: Path) -> None:
 
 
 def test_a_broker_that_runs_out_of_file_descriptors_loses_nothing(tmp_path: Path) -> None:
-    """The broker either continues with its open files, or logs the cause and exits so that others take over."""
+    """The broker either continues with its open files, or logs the cause and restarts, while others take over."""
     with (
         Lab(tmp_path) as lab,
         experiment(lab, "a leader may open no more files", configs={"segment.bytes": "20000"}) as trial,
