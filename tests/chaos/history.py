@@ -72,7 +72,9 @@ class History:
 
     def operations(self) -> list[Operation]:
         """Return the operations in completion order, followed by those still in flight."""
-        return [*self._ended, *(_to_operation(send, Kind.INFO, None) for send in self._in_flight.values())]
+        # After a failure, the producers' threads still run.
+        in_flight = list(self._in_flight.values())
+        return [*self._ended, *(_to_operation(send, Kind.INFO, None) for send in in_flight)]
 
     def partitions_written_since(self, since_s: float) -> set[str]:
         """Return the partitions that acknowledged a record sent after `since_s`."""

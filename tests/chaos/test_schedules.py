@@ -19,13 +19,15 @@ at 5 kill node leader for 1 s
 at 8 cut one way leader to node-2 for 3 s
 at 12 isolate leader for 4 s
 at 17 power cut all for 0.5 s
-at 22 kill broker leader
 """
 
 
 def test_a_script_of_faults_loses_nothing(tmp_path: Path) -> None:
     with Lab(tmp_path) as lab, experiment(lab, "a script of six faults", configs=FLUSH_BEFORE_ACK) as trial:
         run_schedule(lab, parse_schedule(SCRIPT), TOPIC)
+        # Until then, a new leader may be the only replica that is known to have all records.
+        lab.wait_full_isr(TOPIC)
+        run_schedule(lab, parse_schedule("at 0 kill broker leader"), TOPIC)
         trial.load.wait_for_progress()
 
 
