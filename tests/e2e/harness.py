@@ -187,6 +187,8 @@ class Load:
     #: Acknowledgement times by partition, in the order of `acknowledged`.
     acknowledged_at: dict[int, list[float]] = field(default_factory=dict)
     failed: list[str] = field(default_factory=list)
+    #: Where the nodes' logs are, unless the nodes are a `Cluster`.
+    directory: Path | None = field(default=None, kw_only=True)
     _stop: threading.Event = field(default_factory=threading.Event)
 
     def __enter__(self) -> "Load":
@@ -249,7 +251,7 @@ class Load:
 
     def check(self) -> None:
         """Assert that every acknowledged record is stored exactly once, in order, at its acknowledged offset."""
-        with self._keeping_history({}):
+        with self._keeping_history(None):
             assert not self.failed, self.failed[:5]
             stored = read_all(self.bootstrap, self.topic, self.partitions)
         self.check_stored(stored)
@@ -264,19 +266,19 @@ class Load:
                 assert numbers == sorted(numbers), f"partition {partition} is out of order"
 
     @contextmanager
-    def _keeping_history(self, stored: dict[int, list[tuple[int, bytes]]]) -> Iterator[None]:
+    def _keeping_history(self, stored: dict[int, list[tuple[int, bytes]]] | None) -> Iterator[None]:
         """Write a failure of the block, and the history, beside the logs of the nodes."""
         try:
             yield
-        except AssertionError as error:
-            directory = _DIRECTORIES.get(self.bootstrap) or Path(tempfile.mkdtemp())
+        except Exception as error:
+            directory = self.directory or _DIRECTORIES.get(self.bootstrap) or Path(tempfile.mkdtemp())
             (directory / f"{self.topic}-failure.txt").write_text(f"{error}\n")
             (directory / f"{self.topic}-history.jsonl").write_text(dump(self.history(stored)))
             error.add_note(f"the history is in {directory}")
             raise
 
-    def history(self, stored: dict[int, list[tuple[int, bytes]]]) -> list[Operation]:
-        """Return one operation per record, in acknowledgement order, followed by a final read."""
+    def history(self, stored: dict[int, list[tuple[int, bytes]]] | None) -> list[Operation]:
+        """Return one operation per record, in acknowledgement order, followed by the final read if there was one."""
         decided: dict[int, tuple[int | None, float]] = {}
         places = dict.fromkeys(self.acknowledged, 0)
         for number, offset in (item for items in self.acknowledged.values() for item in items):
@@ -293,13 +295,15 @@ class Load:
             )
             for number, sent_s in enumerate(self.sent)
         ]
+        # Acknowledgements are ordered within a partition, but not across partitions.
+        operations.sort(key=lambda operation: operation.completed_s)
+        if stored is None:
+            return operations
         reads = tuple(
             (f"{self.topic}-{partition}", offset, int(value))
             for partition, records in stored.items()
             for offset, value in records
         )
-        # Acknowledgements are ordered within a partition, but not across partitions.
-        operations.sort(key=lambda operation: operation.completed_s)
         return [*operations, Operation(process="final", kind=Kind.OK, reads=reads, final=True)]
 
 

@@ -118,7 +118,7 @@ def test_controllers_can_be_upgraded_after_the_brokers(tmp_path_factory, tmp_pat
         creation = ("topic", "create", "orders", "-p", "3", "-r", "3", "-b", bootstrap)
         wait_for(lambda: blumfeld(*creation, check=False).returncode == 0 or None, "three brokers", 60)
         assert logs().count(OLD_CODE_MARK) == 4
-        with Load(bootstrap, "orders", 3) as load:
+        with Load(bootstrap, "orders", 3, directory=tmp_path) as load:
             for node_id in (1, 2, 4):
                 restart(node_id)
             # This makes an upgraded controller the active one.
