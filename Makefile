@@ -115,6 +115,8 @@ check: lint units              ## lint, type checks, structure checks and the qu
 test: $(VENV)/development      ## the quick unit tests, and the README's promises on real nodes; needs only Python
 	@$(RUN) quick
 
+# A missing client or right then fails its piece, instead of skipping tests.
+gate test-all: export CI := true
 gate: $(VENV)/development      ## what .ci/run checks after `make test`
 	@$(RUN) gate
 
@@ -137,13 +139,13 @@ promises: $(VENV)/development
 test-long: test-long-timed test-long-untimed ## the unit tests and end-to-end tests that `make test` leaves out
 
 test-long-timed: $(VENV)/development
-	@$(RUN) --level all main-e2e tools-e2e other-e2e long-units
+	@$(RUN) --level all main-e2e older-upgrades tools-e2e other-e2e long-units
 
 test-long-untimed: $(VENV)/development
 	@$(RUN) --level all untimed-units
 
 e2e: $(VENV)/development       ## all end-to-end tests, with real processes, real clients and killed nodes
-	@$(RUN) promises main-e2e tools-e2e other-e2e
+	@$(RUN) promises main-e2e older-upgrades tools-e2e other-e2e
 
 console: $(VENV)/development   ## lint the console's page and test it in Chromium (needs Node.js, chromium); PICTURE=1 renews docs/console.png
 	$(BIOME) ci

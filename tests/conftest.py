@@ -30,11 +30,14 @@ def pytest_addoption(parser):
     parser.addoption("--piece", choices=[piece.name for piece in PIECES], help="run only the tests of this piece")
 
 
+def _running_piece(config):
+    return next((piece for piece in PIECES if piece.name == config.getoption("piece", None)), None)
+
+
 def pytest_ignore_collect(collection_path, config):
     """Spare a piece the import of a directory whose tests an earlier piece with the same marks takes."""
-    if (name := config.getoption("piece", None)) is None:
+    if (own := _running_piece(config)) is None:
         return None
-    own = next(piece for piece in PIECES if piece.name == name)
     earlier = [piece for piece in PIECES[: PIECES.index(own)] if (piece.mark, piece.without) == (own.mark, own.without)]
     return any(config.rootpath / path == collection_path for piece in earlier for path in piece.tests) or None
 
@@ -81,6 +84,16 @@ def _with_later_seeds(items):
     for by_seed in functions.values():
         for cases in list(by_seed.values())[math.ceil(len(by_seed) / 4) :]:
             yield from cases
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_runtest_makereport(item):
+    report = yield
+    piece = _running_piece(item.config)
+    is_skipped = report.skipped and not hasattr(report, "wasxfail")
+    if is_skipped and piece is not None and not piece.may_skip and os.environ.get("CI") == "true":
+        report.outcome, report.longrepr = "failed", f"no test of {piece.name} may be skipped: {report.longrepr[2]}"
+    return report
 
 
 @pytest.hookimpl(tryfirst=True)

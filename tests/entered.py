@@ -1,6 +1,7 @@
 """`make entered`: run the generated tests, and print the share of each package's functions that they enter.
 
-A test counts as generated if Hypothesis or a seed draws its input. Only calls in the test's own process count.
+A test counts as generated if Hypothesis or a seed draws its input, or if `LISTING` names its file. Only calls in the
+test's own process count.
 """
 
 import ast
@@ -11,8 +12,28 @@ from pathlib import Path
 
 import pytest
 
+from tests.levels import ALL, piece_of
+
 ROOT = Path(__file__).resolve().parents[1]
 PACKAGES = ("controller", "broker", "cluster", "client", "tools", "node", "testkit", "cli")
+#: The files whose tests list all cases of a kind, or number their drawn cases.
+LISTING = {
+    "test_crash_elections.py",
+    "test_deleted_damage.py",
+    "test_every_crash.py",
+    "test_every_file.py",
+    "test_generated_programs.py",
+    "test_guarantees.py",
+    "test_lives.py",
+    "test_no_background_work_holds_the_loop.py",
+    "test_no_request_holds_the_loop.py",
+    "test_undo_histories.py",
+}
+
+
+def is_generated(item):
+    has_seed = any("seed" in name for name in item.fixturenames)
+    return has_seed or item.get_closest_marker("hypothesis") or item.path.name in LISTING
 
 
 class Calls:
@@ -24,11 +45,7 @@ class Calls:
 
     @pytest.hookimpl(trylast=True)
     def pytest_collection_modifyitems(self, items):
-        items[:] = [
-            item
-            for item in items
-            if item.get_closest_marker("hypothesis") or any("seed" in name for name in item.fixturenames)
-        ]
+        items[:] = [item for item in items if is_generated(item) and piece_of(item.nodeid).level != ALL]
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_call(self):

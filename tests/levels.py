@@ -32,6 +32,8 @@ class Piece:
     #: Debian's packages, without which the piece fails or skips tests.
     packages: tuple[str, ...] = ()
     needs_root: bool = False
+    #: With CI=true, a skipped test fails the piece, because a row of the guarantees would go unchecked.
+    may_skip: bool = True
 
     def matches(self, test_id: str, marks: Collection[str]) -> bool:
         if (self.mark and self.mark not in marks) or any(each in marks for each in self.without):
@@ -105,7 +107,7 @@ _OTHER_BUILDS = tuple(
         "test_the_sdist_and_the_repository_build_the_same_wheel",
     )
 )
-_CHAOS = {"packages": ("iptables",), "needs_root": True}
+_CHAOS = {"packages": ("e2fsprogs", "iproute2", "iptables"), "needs_root": True, "may_skip": False}
 _CLIENTS = {"packages": ("kcat",)}
 
 PIECES = (
@@ -113,9 +115,9 @@ PIECES = (
     # Two processes without xdist, whose workers would each collect all tests.
     Piece("server-units", QUICK, tests=_in("unit", "broker controller node testkit tools"), without=_LONG, lane="2"),
     Piece("other-units", QUICK, tests=("tests/test_tidy.py", "tests/soak", "tests/unit"), without=_LONG, lane="3"),
-    Piece("lint", GATE, "make lint"),
     Piece("proto", GATE, "make proto && git diff --exit-code -- cluster/rpc"),
-    Piece("site", GATE, "make site"),
+    Piece("lint", GATE, "make lint", lane=BACKGROUND),
+    Piece("site", GATE, "make site", lane=BACKGROUND),
     Piece("chart", ALL, "make chart", ("tests/helm/test_chart.py",)),
     Piece("long-stories", ALL, f"PYTHONHASHSEED=0 {_ON_ALL_CORES}", _LONG_STORIES),
     Piece("stories", GATE, f"PYTHONHASHSEED=0 {_ON_ALL_CORES}", ("tests/sim",), lane=BACKGROUND),
@@ -123,10 +125,18 @@ PIECES = (
     # These mix many workloads, and seed 23 also checks that a run is deterministic.
     Piece("mixed-seeds", GATE, "make sim SEED=14 COUNT=10 DURATION=15 JOBS=2", lane=BACKGROUND),
     Piece("long-units", GATE, _ON_ALL_CORES, ("tests/unit",), packages=("prometheus",)),
-    Piece("older-upgrades", ALL, tests=_OLDER_UPGRADES),
-    Piece("main-e2e", GATE, _BY_FILE, _MAIN_E2E),
-    Piece("tools-e2e", ALL, _BY_FILE, _TOOLS_E2E, packages=("curl", "postgresql")),
-    Piece("other-e2e", ALL, _BY_FILE, ("tests/e2e",), packages=("iptables", "prometheus")),
+    Piece("older-upgrades", ALL, tests=_OLDER_UPGRADES, may_skip=False),
+    Piece(
+        "main-e2e",
+        GATE,
+        _BY_FILE,
+        _MAIN_E2E,
+        packages=("curl", "e2fsprogs", "iproute2"),
+        needs_root=True,
+        may_skip=False,
+    ),
+    Piece("tools-e2e", ALL, _BY_FILE, _TOOLS_E2E, packages=("curl", "postgresql"), needs_root=True),
+    Piece("other-e2e", ALL, _BY_FILE, ("tests/e2e",), packages=("curl", "iptables", "prometheus"), needs_root=True),
     Piece("console", ALL, "make console", ("tests/console",), packages=("chromium",)),
     Piece("chaos-smoke", GATE, tests=("tests/chaos",), mark="smoke", **_CHAOS),
     Piece("chaos", ALL, tests=("tests/chaos",), **_CHAOS),

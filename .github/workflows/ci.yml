@@ -22,7 +22,8 @@ env:
 jobs:
   test:
     runs-on: ${{ matrix.system }}
-    timeout-minutes: 60
+    # `make test-long` runs six pieces in a row.
+    timeout-minutes: 200
     strategy:
       fail-fast: false
       matrix:
@@ -41,7 +42,8 @@ jobs:
           python-version: ${{ matrix.python }}
       - run: make test
       - if: env.LEVEL == 'all'
-        run: make test-long
+        # Without root, some tests are skipped. The jobs of the pieces run those.
+        run: CI= make test-long
 
   list:
     runs-on: ubuntu-latest

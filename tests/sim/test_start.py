@@ -42,9 +42,9 @@ async def until_in_service(world, nodes):
 
 
 @pytest.mark.parametrize("victim", [1, 2])
-@pytest.mark.parametrize(("seed", "late_s"), list(enumerate([0.1, 0.15, 0.2, 0.25, 0.3, 0.5, 3.0])))
-def test_a_controller_missed_the_first_election(seed, late_s, victim):
-    world = calm_world(seed)
+@pytest.mark.parametrize(("number", "late_s"), list(enumerate([0.1, 0.15, 0.2, 0.25, 0.3, 0.5, 3.0])))
+def test_a_controller_missed_the_first_election(number, late_s, victim):
+    world = calm_world(number)
 
     async def story():
         start_with_a_late_controller(world, late_s)

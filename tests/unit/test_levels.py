@@ -15,6 +15,11 @@ from tests.run_levels import ROOT
 FILES = {str(path.relative_to(ROOT)): path for path in (ROOT / "tests").rglob("test_*.py")}
 
 
+def run_pytest(directory, *options):
+    command = [sys.executable, "-m", "pytest", "-p", "tests.conftest", f"--rootdir={directory}", directory, *options]
+    return subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
+
+
 def test_every_file_has_a_piece_for_its_unmarked_tests():
     """`conftest.py` checks each collected test with its marks, but no piece would collect a new directory."""
     assert [name for name in FILES if piece_of(name) is None] == []
@@ -42,10 +47,20 @@ def test_the_gate_has_every_test_that_the_guarantees_cite():
 def test_a_collected_test_without_a_piece_fails_the_run(tmp_path):
     (tmp_path / "tests").mkdir()
     (tmp_path / "tests/test_new.py").write_text("def test_it(): ...")
-    command = [sys.executable, "-m", "pytest", "-p", "tests.conftest", f"--rootdir={tmp_path}", tmp_path]
-    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
+    done = run_pytest(tmp_path)
     assert done.returncode != 0
     assert "tests/test_new.py::test_it belongs to no level" in done.stderr
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("ci", "exit_code"), [("true", 1), ("", 0)])
+def test_a_skipped_row_of_the_guarantees_fails_the_gate(tmp_path, monkeypatch, ci, exit_code):
+    (tmp_path / "tests/e2e").mkdir(parents=True)
+    (tmp_path / "tests/e2e/test_upgrade.py").write_text("import pytest\ndef test_it(): pytest.skip('no history')")
+    monkeypatch.setenv("CI", ci)
+    done = run_pytest(tmp_path, "--piece=main-e2e")
+    assert done.returncode == exit_code
+    assert ("may be skipped: Skipped: no history" in done.stdout) == bool(ci)
 
 
 @pytest.mark.parametrize("lane", ["main", "other", BACKGROUND])

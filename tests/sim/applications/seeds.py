@@ -9,7 +9,9 @@ from tests.sim.applications.readers import readers
 from tests.sim.applications.site import Site
 from tests.sim.applications.writer import writer
 
-_TURNS = [writer, readers, lone_reader, developer, writer, readers, copiers, queue_workers] * 3 + [outage]
+_ROUND = [writer, readers, lone_reader, developer, writer, readers, copiers, queue_workers]
+#: The gate runs the first ten seeds.
+_TURNS = [*_ROUND, outage, *_ROUND, *_ROUND]
 
 
 def name_of(seed):
