@@ -61,7 +61,7 @@ class GroupConfigCopy:
                 configs = await self._source.group_configs(self._groups.matches)
             except KafkaError as error:
                 if error.code is ErrorCode.UNSUPPORTED_VERSION:
-                    cure = "Kafka lists them only from 4.1 on, so if a group has any, use `blumfeld group config`"
+                    cure = "the source cannot list them (Kafka can from 4.1 on): set any with `blumfeld group config`"
                 elif error.code is not ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
                     raise
                 configs = {"all groups": None}
