@@ -61,7 +61,6 @@ class MaintenanceParts:
         yield "scrubber", self.scrubber.run()
         yield "full-disk", self._full_disk.run()
         yield "disk-watchdog", self._restarts.restart_after_hang()
-        yield "descriptors", self._restarts.restart_without_descriptors()
         yield from self.logs.tasks()
 
     def _deleted_segments_bytes_max(self) -> int | None:

@@ -64,19 +64,9 @@ class DiskRestarts:
             self._watchdog.timeout_ms // 1000,
         )
         await self._stand_by_until(lambda: not self._watchdog.is_hung)
-        await self._hand_over_and_restart("the disk responds again")
-
-    async def restart_without_descriptors(self) -> None:
-        """A broker that cannot open its logs would keep its leaderships, and refuse their writes for ever."""
-        is_lasting = asyncio.Event()
-        self._storage.on_lasting_lack.append(is_lasting.set)
-        await is_lasting.wait()
-        await self._hand_over_and_restart("it has no file descriptors left; raise `ulimit -n` if that happens again")
-
-    async def _hand_over_and_restart(self, reason: str) -> None:
         if not self._link.is_fenced:
             await self._link.shut_down(HAND_OVER_MS)
-        self._restart(reason)
+        self._restart("the disk responds again")
 
     async def _stand_by_until(self, can_resume: Callable[[], bool]) -> None:
         link = self._link

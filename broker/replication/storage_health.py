@@ -22,8 +22,6 @@ log = logging.getLogger(__name__)
 #: would cause a sequence gap, and an idempotent producer would bump its epoch and resend records that may already be
 #: written.
 APPEND_PAUSE_MS = 1000
-#: A lack of file descriptors counts as lasting after this time, unless no error was met for half of it.
-LASTING_LACK_MS = 10_000
 
 
 class StorageHealth:
@@ -41,11 +39,8 @@ class StorageHealth:
         #: Called when a write finds the disk full, and for every read that finds damage.
         self.on_full: list[Callable[[OSError], None]] = []
         self.on_damage: list[Callable[[Unreadable], None]] = []
-        #: Called for every error of a lasting lack of file descriptors.
-        self.on_lasting_lack: list[Callable[[], None]] = []
         #: Monotonic time until which appends are rejected. 0 if they never were.
         self._reject_until_ms = 0
-        self._lack_since_ms = 0
 
     def check_append(self, coordinated: Partition | None = None, records: Buffer = b"") -> None:
         """`coordinated` is the partition if `records` are those of a coordinator, which may use the reserve."""
@@ -72,7 +67,8 @@ class StorageHealth:
         elif isinstance(error, FileNotFoundError) and (path := _path_in_partition(str(error.filename))) is not None:
             self._report_damage(FileMissing(path))
         elif error.errno in OUT_OF_DESCRIPTORS:
-            self._on_lack_of_descriptors(error)
+            self._reject_until_ms = self._clock.now_ms() + APPEND_PAUSE_MS
+            log.error("out of file descriptors, so appends are paused: raise `ulimit -n` (%s)", error)
         elif error.errno in FULL and not isinstance(error, SyncFailed):
             if not self.full_disks.includes_own:
                 self.full_disks.includes_own = True
@@ -85,16 +81,6 @@ class StorageHealth:
         """End the process, because a change of the replicas failed halfway."""
         end = self._exit_disk_full if error.errno in FULL else self._fail_stop
         end(f"the log directory failed while {activity}: {error}")
-
-    def _on_lack_of_descriptors(self, error: OSError) -> None:
-        log.error("out of file descriptors, so appends are paused: raise `ulimit -n` (%s)", error)
-        now_ms = self._clock.now_ms()
-        if not self._reject_until_ms or now_ms - self._reject_until_ms > LASTING_LACK_MS // 2:
-            self._lack_since_ms = now_ms
-        self._reject_until_ms = now_ms + APPEND_PAUSE_MS
-        if now_ms - self._lack_since_ms >= LASTING_LACK_MS:
-            for callback in self.on_lasting_lack:
-                callback()
 
     def _report_damage(self, error: Unreadable) -> None:
         for callback in self.on_damage:

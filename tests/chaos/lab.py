@@ -187,9 +187,9 @@ class Lab(Cluster):
         node.properties_file.write_text(render_properties(_properties(node) | self._settings | dict(settings)))
 
     def limit_files(self, node_id: int, count: int) -> None:
-        """Limit the node's broker to `count` open files. Raises NotAllowed."""
+        """Limit the node's broker to `count` open files, which can be raised again. Raises NotAllowed."""
         try:
-            run("prlimit", "--pid", str(self.broker_pid(node_id)), f"--nofile={count}:{count}")
+            run("prlimit", "--pid", str(self.broker_pid(node_id)), f"--nofile={count}:")
         except CommandFailed as error:
             raise NotAllowed(f"files cannot be limited here: {error}") from None
 

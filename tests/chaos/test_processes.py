@@ -70,15 +70,16 @@ def test_short_pauses_of_a_leader_lose_nothing(tmp_path: Path) -> None:
 
 
 def test_a_broker_that_runs_out_of_file_descriptors_loses_nothing(tmp_path: Path) -> None:
-    """The broker either continues with its open files, or logs the cause and restarts, while others take over."""
+    """The broker logs the cause, and writes resume once it may open files again."""
     with (
         Lab(tmp_path) as lab,
         experiment(lab, "a leader may open no more files", configs={"segment.bytes": "20000"}) as trial,
     ):
         leader = lab.leader(TOPIC)
         open_now = len(list(Path(f"/proc/{lab.broker_pid(leader)}/fd").iterdir()))
-        lab.limit_files(leader, open_now + 1)
+        lab.limit_files(leader, open_now)
+        wait_for(lambda: "Too many open files" in lab.log_text(leader) or None, "error", 60)
         time.sleep(6)
+        if lab.is_running(leader):
+            lab.limit_files(leader, open_now + 1000)
         trial.load.wait_for_progress()
-        if not lab.is_running(leader):
-            assert "Too many open files" in lab.log_text(leader)

@@ -15,6 +15,7 @@ from cluster.ids import TopicPartition
 from cluster.metadata.releases import CURRENT, V0_8
 from controller import brokers
 from tests.guarantees.rows import NODES, started
+from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.sim.test_guarantees import Site
 
 KEY = TopicPartition("t", 0)
@@ -144,6 +145,20 @@ def test_writes_resume_after_a_crash_of_two_brokers_while_the_disk_of_the_third_
         await application.check()
 
     Site(seed=2, failing="brokers").run(story)
+
+
+@known_fault
+def test_a_leader_that_can_open_no_file_is_replaced():
+    async def story(site):
+        await site.admin.create_topic(NewTopic(name=KEY.topic, assignments=[[1, 2, 3]]))
+        replicas = site.world.machines[1].running["broker"].server._replicas
+        assert state(site).leader == 1
+        for _ in range(60):
+            replicas.on_storage_error(OSError(errno.EMFILE, "Too many open files"))
+            await asyncio.sleep(1)
+        assert state(site).leader != 1, KNOWN_FAULT
+
+    Site(seed=2).run(story)
 
 
 def test_a_leader_with_free_space_again_does_not_wait_for_a_stopped_replica():
