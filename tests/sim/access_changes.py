@@ -13,11 +13,12 @@ import random
 from collections import Counter
 from contextlib import suppress
 from dataclasses import asdict, replace
+from itertools import count
 
 from broker.quotas.token_bucket import BURST_MS
 from client.admin.users import NewScramCredential
 from cluster.errors import ErrorCode, KafkaError
-from cluster.ids import TopicPartition
+from cluster.ids import TopicIdPartition
 from cluster.records.record import NewRecord, build_batch
 from cluster.security.acls import Acl, AclFilter, AclOperation, AclResourceType, PatternType, Permission
 from cluster.security.quotas import CLIENT_ID, PRODUCER_BYTE_RATE, USER
@@ -75,7 +76,8 @@ class AccessChanges:
         self._known_offsets = Counter()
         #: The known offset at the last checked request, by user and node.
         self._checked_offsets = Counter()
-        self._undenied_writes = Counter()
+        self._serial_numbers = count()
+        self._denied_values = set()
         self._users = []
 
     def start(self):
@@ -99,8 +101,9 @@ class AccessChanges:
         for task in self._users:
             task.cancel()
         for topic in _TOPICS:
-            if world.observer.committed_end(TopicPartition(topic, 0)) > self._undenied_writes[topic]:
-                raise Violation(f"A2: {topic} has records whose writes were denied")
+            log = world.observer.committed.get(TopicIdPartition(world.observer.image.topic_ids[topic], 0))
+            if log is not None and any(value in batch for batch in log.batches for value in self._denied_values):
+                raise Violation(f"A2: a denied record is stored in {topic}")
 
     def _on_image(self, old, image):
         self._images.append(image)
@@ -202,13 +205,14 @@ class AccessChanges:
         self._check_access(user, AclOperation.READ, topic, response.responses[0].partitions[0].error_code, offset)
 
     async def _write(self, connection, user, topic, offset, *, is_rested):
-        batch = build_batch([NewRecord(key=None, value=bytes(_VALUE_BYTES), timestamp=0, headers=())])
+        value = b"%0*d" % (_VALUE_BYTES, next(self._serial_numbers))
+        batch = build_batch([NewRecord(key=None, value=value, timestamp=0, headers=())])
         data = TopicProduceData(name=topic, partition_data=[PartitionProduceData(index=0, records=batch)])
         request, sent_s = ProduceRequest(acks=-1, timeout_ms=500, topic_data=[data]), self._world.loop.time()
-        self._undenied_writes[topic] += 1
         response = await connection.call(request, version_max=NAMES_ONLY)
         code = response.responses[0].partition_responses[0].error_code
-        self._undenied_writes[topic] -= code == ErrorCode.TOPIC_AUTHORIZATION_FAILED
+        if code == ErrorCode.TOPIC_AUTHORIZATION_FAILED:
+            self._denied_values.add(value)
         self._check_access(user, AclOperation.WRITE, topic, code, offset)
         if is_rested:
             self._check_throttle(user, response.throttle_time_ms, 1000 * (self._world.loop.time() - sent_s), offset)

@@ -1,6 +1,7 @@
 """The mirror copies a transactional job's topic and group to a second cluster, and an operator switches.
 
-Both clusters have faults of their own, and the commands are killed at any moment. The source loses no record.
+Both clusters have faults of their own, and the commands are killed at any moment, often just while the switch makes the
+topic writable. The source loses no record.
 
 - M1 each partition of the destination is a prefix of the source's, batch for batch
 - M2 the job's offset at the destination is never ahead of the job's committed output there
@@ -50,9 +51,14 @@ class Mirroring:
         self._last_offset = None
         self._last_failure = None
         self._is_calm = False
+        self._aimed_kills = self._random.randint(0, 2)
+        self._switching = None
+        #: A throttled mirror falls behind the job, whose offsets it then reads before their output.
+        self._bytes_per_second = self._random.choice((0, 200))
 
     def start(self):
         self._destination.start()
+        self._destination.observer.image_listeners.append(self._on_image)
         self._faults = self._source.act(self._injector.run(), "faults of the destination")
         client, process = self._workload.client()
         self._job = self._source.act(self._run_job(client), "job", process)
@@ -118,22 +124,36 @@ class Mirroring:
         while True:
             _, process = self._workload.client()
             task = world.act(self._attempt(command), command.__name__, process)
+            if command is switch:
+                self._switching = task
             try:
                 await asyncio.wait([task], timeout=self._random.uniform(1.0, 15.0))
                 if self._is_calm:
                     await asyncio.wait([task])
-                if task.done() and task.result():
+                if task.done() and not task.cancelled() and task.result():
                     return
             finally:
                 world.loop.kill(process)
             await asyncio.sleep(self._random.uniform(0.1, 2.0))
+
+    def _on_image(self, old, image):
+        """The switch changes the metadata twice: it first skips producer ids, and then makes the topic writable."""
+        is_step = image.next_producer_id != old.next_producer_id or image.mirror_state(_TOPIC) != old.mirror_state(
+            _TOPIC
+        )
+        is_switching = self._switching is not None and not self._switching.done()
+        if is_step and is_switching and self._aimed_kills and self._random.random() < 0.6:
+            self._aimed_kills -= 1
+            self._source.observer.count("switches interrupted between their steps")
+            self._switching.cancel()
 
     async def _attempt(self, command):
         def check_problems(_note=""):
             if mirror.problems:
                 raise Violation(f"M4: {mirror.problems}")
 
-        mirror = Mirror(self._connect(self._source), self._connect(self._destination), _OPTIONS, check_problems)
+        options = _OPTIONS if command is switch else replace(_OPTIONS, bytes_per_second=self._bytes_per_second)
+        mirror = Mirror(self._connect(self._source), self._connect(self._destination), options, check_problems)
         try:
             await mirror.prepare()
             if not mirror.is_switched:

@@ -39,6 +39,7 @@ from tests.sim.tiering import Tiering
 from tests.sim.unclean_elections import UncleanElections
 from tests.sim.workload import Workload
 from tests.sim.world import World
+from tools.mirror import switch
 from tools.verify.history import EXAMPLES_MAX, analyse
 
 START_S = 30.0
@@ -90,8 +91,13 @@ def run_story(world: World, story: Coroutine[Any, Any, None]) -> None:
 
 @contextmanager
 def _simulation_settings() -> Iterator[None]:
-    # Small clusters have no large metadata updates, so lower the threshold to exercise decoding off the loop.
-    with warnings.catch_warnings(), patch.object(watch, "LARGE_UPDATE_BYTES", 512):
+    with (
+        warnings.catch_warnings(),
+        # Small clusters have no large metadata updates, so lower the threshold to exercise decoding off the loop.
+        patch.object(watch, "LARGE_UPDATE_BYTES", 512),
+        # With its usual pauses, a switch would hardly ever get to its end between two faults.
+        patch.object(switch, "_QUIET_S", 0.5),
+    ):
         # Their task was cancelled before its first step, or their process died.
         warnings.filterwarnings("ignore", "coroutine .* was never awaited", RuntimeWarning)
         # Garbage collection during a run is slow, and finalizers would make runs nondeterministic.
