@@ -887,7 +887,10 @@ MUTANTS: Final = (
     Mutant(balancing.only_the_first_active_controller_balances, ("B5",), draw=draw_with_balancing),
     Mutant(balancing.an_unclean_election_takes_the_first_live_replica, ("U1",), draw=draw_with_unclean_elections),
     Mutant(balancing.brokers_report_their_logs_without_the_last_epoch, ("U1",), draw=draw_with_unclean_elections),
-    Mutant(lasting.compaction_ignores_the_free_space, ("L8",), draw=lasting.seeds_with(LastingKind.SMALL_DISKS)),
+    Mutant(
+        lasting.compaction_ignores_the_free_space,
+        test="tests/sim/test_full_disks.py::test_a_segment_whose_live_records_do_not_fit_holds_up_no_other_compaction",
+    ),
     Mutant(
         lasting.a_leader_that_no_follower_reaches_keeps_leading,
         ("L8: for 90.0 s there is no write",),
@@ -909,6 +912,7 @@ MUTANTS: Final = (
     Mutant(streams.loaded_streams_members_never_expire, ("K4",), draw=draw_with_streams_group),
     Mutant(access.cached_rights_outlive_their_acls, ("A2",), draw=draw_with_access_changes),
     Mutant(access.a_restarted_broker_ignores_the_acls_until_they_change, ("A2",), draw=draw_with_access_changes),
+    Mutant(access.denied_records_are_stored, ("A2: a denied record",), draw=draw_with_access_changes),
     Mutant(access.open_connections_keep_their_quotas, ("A3",), draw=draw_with_access_changes),
     Mutant(access.the_least_specific_quota_applies, ("A3",), draw=draw_with_access_changes),
     Mutant(mirroring.offsets_are_mirrored_before_their_output, ("M2",), draw=draw_with_mirror),
@@ -975,26 +979,37 @@ MUTANTS: Final = (
 
 
 class _Failures:
-    """A pytest plugin that keeps the messages of failed tests."""
+    """A pytest plugin that keeps the ids and messages of failed tests."""
 
     def __init__(self) -> None:
-        self.messages: list[str] = []
+        self.cases: list[tuple[str, str]] = []
 
-    def pytest_exception_interact(self, call: pytest.CallInfo[Any]) -> None:
-        self.messages.append(call.excinfo.exconly())
+    def pytest_exception_interact(self, node: pytest.Item, call: pytest.CallInfo[Any]) -> None:
+        self.cases.append((node.nodeid, call.excinfo.exconly()))
 
 
-def _failure(mutant_number: int, seed: int | None) -> str | None:
-    """Return the message with which a seed, or else the mutant's test, fails. The patch stays in this process."""
+def _failure(mutant_number: int, seed: int | None) -> tuple[str, str] | None:
+    """Return a seed, or else the case of the mutant's test, with the message with which it fails."""
     mutant = MUTANTS[mutant_number]
     mutant.mutate(Patch())
-    if seed is not None:
-        gc.disable()
-        return run(mutant.draw(seed, DURATION_S)).violation
+    if seed is None:
+        return _failed_case(mutant.test)
+    gc.disable()
+    violation = run(mutant.draw(seed, DURATION_S)).violation
+    return None if violation is None else (f"seed {seed}", violation)
+
+
+def _failed_case(test: str) -> tuple[str, str] | None:
     failures = _Failures()
     with redirect_stdout(io.StringIO()):
-        has_failed = pytest.main(["-x", mutant.test], plugins=[failures]) == pytest.ExitCode.TESTS_FAILED
-    return failures.messages[0] if has_failed else None
+        has_failed = pytest.main(["-x", "--assert=plain", test], plugins=[failures]) == pytest.ExitCode.TESTS_FAILED
+    return failures.cases[0] if has_failed else None
+
+
+def _in_a_new_process(function: Callable[..., Any], *arguments: Any) -> Any:
+    """A patch stays in that process."""
+    with multiprocessing.get_context("fork").Pool(1) as pool:
+        return pool.apply(function, arguments)
 
 
 def _seeds_of_the_gate(mutant: Mutant) -> list[int]:
@@ -1008,14 +1023,15 @@ def judge(mutant: Mutant) -> tuple[bool, str]:
     """Return whether the gate detects `mutant`, and the verdict in words. Record the seed that kills it."""
     of_the_gate, others = _seeds_of_the_gate(mutant), ""
     for seed in (None,) if mutant.test else dict.fromkeys((*of_the_gate, *range(1, SEEDS + 1))):
-        with multiprocessing.get_context("fork").Pool(1) as pool:
-            message = pool.apply(_failure, (MUTANTS.index(mutant), seed))
-        if message is None:
+        if (found := _in_a_new_process(_failure, MUTANTS.index(mutant), seed)) is None:
             continue
-        failure = f"{mutant.test or f'seed {seed}'}: {textwrap.shorten(message, 200)}"
+        case, message = found
+        failure = f"{case}: {textwrap.shorten(message, 200)}"
         if _OUTDATED.search(message):
             return False, f"IS OUTDATED: {failure}"
         if seed is None:
+            if _in_a_new_process(_failed_case, case) is not None:
+                return False, f"IS UNDECIDED, because its test also fails without it: {failure}"
             return True, f"killed by {failure}"
         if message.startswith(mutant.found):
             killing_seeds.record(mutant.mutate.__name__, seed)
