@@ -177,10 +177,11 @@ async def overwrite(site, rounds, keys, *, first_key=0, topic=KEY.topic):
     latest = {}
     async with site.client(Producer, delivery_timeout_ms=120_000) as producer:
         for number in range(rounds):
-            for key in range(first_key, first_key + keys):
-                latest[b"%d" % key] = b"%010000d" % number
-                await producer.send(topic, latest[b"%d" % key], key=b"%d" % key)
+            latest = {b"%d" % key: b"%010000d" % number for key in range(first_key, first_key + keys)}
+            deliveries = [await producer.send(topic, value, key=key) for key, value in latest.items()]
             await producer.flush()
+            for each in deliveries:
+                await each
     return latest
 
 
