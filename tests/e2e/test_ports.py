@@ -35,11 +35,14 @@ SETTINGS = {
     "ssl.truststore.certificates": AUTHORITY.pem.decode(),
     "sasl.enabled.mechanisms": "SCRAM-SHA-512",
     "listener.name.internal.scram-sha-512.sasl.jaas.config": MODULE.format("scram.ScramLoginModule"),
-    "sasl.mechanism.controller.protocol": "PLAIN",
-    "listener.name.controller.plain.sasl.jaas.config": MODULE.format("plain.PlainLoginModule"),
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     # The tests' own clients use the listener HOST.
     "super.users": "User:ANONYMOUS",
+}
+
+CONTROLLER_LOGIN = {
+    "sasl.mechanism.controller.protocol": "PLAIN",
+    "listener.name.controller.plain.sasl.jaas.config": MODULE.format("plain.PlainLoginModule"),
 }
 
 
@@ -90,7 +93,8 @@ async def served_without_credentials(ports):
 )
 def test_a_secured_cluster_replicates_fails_over_and_rejects_unauthenticated_peers(tmp_path, brokers, controllers):
     protocols = {"listener.security.protocol.map": f"HOST:PLAINTEXT,INTERNAL:{brokers},CONTROLLER:{controllers}"}
-    with secured_cluster(tmp_path, {"HOST": "PLAINTEXT", "INTERNAL": brokers}, SETTINGS | protocols) as cluster:
+    settings = SETTINGS | CONTROLLER_LOGIN | protocols
+    with secured_cluster(tmp_path, {"HOST": "PLAINTEXT", "INTERNAL": brokers}, settings) as cluster:
         for node, *ports in zip(cluster.local.nodes, cluster.ports("HOST"), cluster.ports("INTERNAL"), strict=True):
             named = (*ports, node.port + CONTROLLER_PORT_OFFSET)
             assert listening_ports(node) == {("0100007F", port) for port in named}
