@@ -2,6 +2,7 @@
 
 import asyncio
 from copy import deepcopy
+from unittest.mock import AsyncMock
 
 from cli.records import run_replay
 from cluster.records.record import NewRecord, build_batch
@@ -60,7 +61,10 @@ def test_newer_dead_letters_sendings_and_originals_are_seen(capsys):
     assert "- original" in lines
 
 
-def test_a_leader_that_cannot_be_confirmed_is_named(capsys):
+def test_a_leader_that_cannot_be_confirmed_is_named(capsys, monkeypatch):
+    # The fake fences no broker, so a listing of all transactions would wait for the stopped one until its timeout.
+    monkeypatch.setattr("tools.replay.replay.is_first_run", AsyncMock(return_value=True))
+
     async def scenario(fake):
         await fake.brokers[3].stop()
         await replay(fake, 1)
