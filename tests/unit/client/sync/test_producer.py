@@ -177,7 +177,8 @@ def delay_metadata(producer, delayed, may_answer):
 def test_a_commit_waits_for_the_send_of_a_callback(fake, commits_explicitly):
     fake.add_topic("audit")
     may_answer = asyncio.Event()
-    with sync.Producer(bootstrap_servers=fake.bootstrap_servers, transactional_id="t") as producer:
+    # Only the flush may send the first record. If its callback ran earlier, the flush would wait for the second, too.
+    with sync.Producer(bootstrap_servers=fake.bootstrap_servers, transactional_id="t", linger_ms=60_000) as producer:
         delay_metadata(producer, "audit", may_answer)
         with producer.transaction():
             producer.send("orders", b"a", on_delivery=lambda *_: producer.send("audit", b"b"))
