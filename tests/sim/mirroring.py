@@ -138,11 +138,9 @@ class Mirroring:
 
     def _on_image(self, old, image):
         """The switch changes the metadata twice: it first skips producer ids, and then makes the topic writable."""
-        is_step = image.next_producer_id != old.next_producer_id or image.mirror_state(_TOPIC) != old.mirror_state(
-            _TOPIC
-        )
+        before, after = ((each.next_producer_id, each.mirror_state(_TOPIC)) for each in (old, image))
         is_switching = self._switching is not None and not self._switching.done()
-        if is_step and is_switching and self._aimed_kills and self._random.random() < 0.6:
+        if before != after and is_switching and self._aimed_kills and self._random.random() < 0.6:
             self._aimed_kills -= 1
             self._source.observer.count("switches interrupted between their steps")
             self._switching.cancel()

@@ -16,10 +16,12 @@ import warnings
 from collections.abc import Coroutine, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from types import SimpleNamespace
 from typing import Any
 from unittest.mock import patch
 
 from broker.metadata.link import watch
+from client.admin import users
 from cluster.ids import TopicIdPartition
 from tests.sim.access_changes import AccessChanges
 from tests.sim.balancing import Balancing
@@ -97,6 +99,8 @@ def _simulation_settings() -> Iterator[None]:
         patch.object(watch, "LARGE_UPDATE_BYTES", 512),
         # With its usual pauses, a switch would hardly ever get to its end between two faults.
         patch.object(switch, "_QUIET_S", 0.5),
+        # A random salt would change the checksums of the metadata, and with them the sizes of messages.
+        patch.object(users, "secrets", SimpleNamespace(token_bytes=bytes)),
     ):
         # Their task was cancelled before its first step, or their process died.
         warnings.filterwarnings("ignore", "coroutine .* was never awaited", RuntimeWarning)
