@@ -186,22 +186,26 @@ class ReplicaLogs:
     def remove_strays(self, image: MetadataImage) -> None:
         """Remove the logs of partitions that were reassigned or deleted while this broker was down."""
         for name, each in tuple(self._logs.logs.items()):
-            topic = image.topic(name.topic)
-            if (
-                topic is None
-                or name.partition >= len(topic.partitions)
-                or self._broker_id not in topic.partitions[name.partition].replicas
-            ):
+            if not self._is_replica(image, name):
                 if _has_moved(image, each):
                     self.moved[each] = None
                 else:
                     self._retire(image, name)
         for name in self._logs.unlisted:
-            log.warning(
-                "%s is no log of this broker, and is left as it is. If it is a partition that was moved by hand, move "
-                "its files back and use `blumfeld topic reassign`",
-                self._logs.disk.full_path(str(name)),
-            )
+            if not self._is_replica(image, name):
+                log.warning(
+                    "%s is no log of this broker, and is left as it is. If it is a partition that was moved by hand, "
+                    "move its files back and use `blumfeld topic reassign`",
+                    self._logs.disk.full_path(str(name)),
+                )
+
+    def _is_replica(self, image: MetadataImage, name: TopicPartition) -> bool:
+        topic = image.topic(name.topic)
+        return (
+            topic is not None
+            and name.partition < len(topic.partitions)
+            and self._broker_id in topic.partitions[name.partition].replicas
+        )
 
     def set_aside_bytes(self) -> int:
         return self._logs.files.deleted_segments.size_bytes

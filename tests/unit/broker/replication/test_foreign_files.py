@@ -1,12 +1,14 @@
 """A start deletes only what the catalog of its log directory has created."""
 
+import errno
 import shutil
 from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
 
 from broker.log.config import LogConfig
-from broker.log.log_dir import open_log_dir
+from broker.log.log_dir import LogDir, open_log_dir
 from cluster.host.disk import HostDisk
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import RemoveTopicRecord
@@ -102,6 +104,15 @@ def test_a_foreign_folder_whose_name_is_needed_keeps_the_replica_offline(tmp_pat
     assert serve(tmp_path, TOPIC, HERE) is None
     assert list(contents(tmp_path / "t-0").values()) == [b"mine"]
     assert "a file or directory of this name exists" in caplog.text
+
+
+def test_the_folder_of_a_replica_that_cannot_be_opened_is_not_called_foreign(tmp_path, caplog, monkeypatch):
+    serve(tmp_path)
+    (tmp_path / "t-0").mkdir()
+    monkeypatch.setattr(LogDir, "claim", Mock(side_effect=OSError(errno.EMFILE, "Too many open files")))
+    assert serve(tmp_path, TOPIC, HERE) is None
+    assert "Too many open files" in caplog.text
+    assert "is no log of this broker" not in caplog.text
 
 
 def test_a_deletion_that_a_crash_has_interrupted_is_completed(tmp_path):
