@@ -10,7 +10,9 @@ from typing import Any, Final
 from urllib.parse import parse_qs, unquote
 
 from client.schemas.format import InvalidSchema
+from cluster.diagnostics.rate_limited_log import RateLimitedLog
 from cluster.errors import ErrorCode, KafkaError
+from cluster.host.clock import SystemClock
 from cluster.security.acls import AclOperation
 from node.registry.content import Json
 from node.registry.errors import Code, RegistryError
@@ -48,6 +50,7 @@ class App:
         self._logins = logins
         self._guard = guard or WebPageGuard()
         self._cache = SchemaCache()
+        self._warnings = RateLimitedLog(log, SystemClock())
         signal.signal(signal.SIGVTALRM, _interrupt)
 
     async def __call__(
@@ -84,6 +87,7 @@ class App:
             body=await _read_body(headers, receive) if route.method in ("POST", "PUT") else {},
             state=store.state,
             cache=self._cache,
+            warn=self._warnings.warn,
             cluster_id=cluster.metadata.cluster_id,
             context=context,
             path=path,

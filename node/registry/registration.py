@@ -3,7 +3,7 @@
 Methods raise RegistryError, and InvalidSchema for a text that cannot be parsed or compared.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import Final
 
@@ -34,10 +34,13 @@ _QUOTED_CHARS_MAX: Final = 10_000
 class Subject:
     """One subject in a state that does not change while this object is in use."""
 
-    def __init__(self, state: State, cache: SchemaCache, name: str, *, normalize: bool) -> None:
+    def __init__(
+        self, state: State, cache: SchemaCache, name: str, warn: Callable[[str], None], *, normalize: bool
+    ) -> None:
         self._state = state
         self._cache = cache
         self._name = name
+        self._warn = warn
         self._context = subjects.context_of(name)
         self._config = config_in_scope(state, name)
         self._normalizes = normalize or self._config.get("normalize", False)
@@ -188,7 +191,9 @@ class Subject:
             if (entry.content.text, entry.content.references) == (content.text, content.references):
                 return entry
         others = (entry for entry in similar if content.references in ((), entry.content.references))
-        return find_respelling(content, others, self._parse, normalize=self._normalizes, is_lookup=is_lookup)
+        return find_respelling(
+            content, others, self._parse, self._warn, normalize=self._normalizes, is_lookup=is_lookup
+        )
 
     def _check(self, content: Content, earlier: list[Entry]) -> list[str]:
         level = self._config["compatibilityLevel"]

@@ -49,6 +49,8 @@ class Call:
 
     state: State
     cache: SchemaCache
+    #: Logs a warning, at a limited rate.
+    warn: Callable[[str], None]
     cluster_id: str | None
     #: The context that the path selects.
     context: str
@@ -388,7 +390,7 @@ def _prefix(call: Call, prefix: str) -> str:
 
 
 def _subject(call: Call) -> Subject:
-    return Subject(call.state, call.cache, call.subject, normalize=call.flag("normalize"))
+    return Subject(call.state, call.cache, call.subject, call.warn, normalize=call.flag("normalize"))
 
 
 def _version(call: Call) -> Entry:

@@ -1,7 +1,6 @@
 """Finds the version that is a given schema in another spelling, without parsing the subject's history."""
 
 import hashlib
-import logging
 from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
 from typing import Final
@@ -10,15 +9,19 @@ from client.schemas.format import InvalidSchema, Schema, outline
 from node.registry.content import Content
 from node.registry.records import Entry
 
-log = logging.getLogger(__name__)
-
 #: A registration compares the newest versions with the same outline, at most this many. Missing an older spelling costs
 #: a new version, whereas a lookup would fail, so a lookup compares them all.
 _COMPARED_MAX: Final = 8
 
 
 def find_respelling(
-    content: Content, entries: Iterable[Entry], parse: Callable[[Content], Schema], *, normalize: bool, is_lookup: bool
+    content: Content,
+    entries: Iterable[Entry],
+    parse: Callable[[Content], Schema],
+    warn: Callable[[str], None],
+    *,
+    normalize: bool,
+    is_lookup: bool,
 ) -> Entry | None:
     """Return the first of `entries` that has the fingerprint of `content`.
 
@@ -45,11 +48,10 @@ def find_respelling(
 
     found = find(False)
     if found is None and is_lookup and content.schema_type == "PROTOBUF" and (found := find(True)) is not None:
-        log.warning(
-            "a client got version %d of the subject %s for a schema whose nested messages have other indexes, so "
-            "records whose type is a nested message will be misread -> register the descriptor, or declare maps last",
-            found.version,
-            found.subject,
+        warn(
+            f"a client got version {found.version} of the subject {found.subject} for a schema whose nested messages "
+            "have other indexes, so records whose type is a nested message will be misread -> register the "
+            "descriptor, or declare maps last"
         )
     return found
 

@@ -9,6 +9,8 @@ from types import SimpleNamespace
 import pytest
 
 from client.schemas import format
+from cluster.diagnostics.rate_limited_log import WARNINGS_MAX
+from cluster.host.clock import SystemClock
 from node.registry import app, records
 from node.registry.content import Content
 from node.registry.parsing import SchemaCache
@@ -206,7 +208,7 @@ def test_after_a_start_version_1000_needs_no_more_parsing_than_version_10(name, 
                 records.schema_record(records.Entry(subject="s", version=each, id=each, content=content(each))), 0
             )
         counts.append(0)
-        subject = Subject(state, SchemaCache(), "s", normalize=normalize)
+        subject = Subject(state, SchemaCache(), "s", pytest.fail, normalize=normalize)
         assert subject.decide_register(content(version), id=None, version=0, force=False).result.version == version
     assert counts[0] == counts[1]
     # The history is not in the canonical spelling.
@@ -323,6 +325,13 @@ def test_a_lookup_that_finds_other_indexes_is_logged_with_its_cure(call, caplog)
     caplog.clear()
     assert call("POST /subjects/s", schemaType="PROTOBUF", schema=MAP_BEFORE_MESSAGE % " // a remark")["id"] == 1
     assert not caplog.text
+
+
+def test_repeated_lookups_that_find_other_indexes_do_not_flood_the_log(call, caplog, monkeypatch):
+    monkeypatch.setattr(SystemClock, "now_ms", lambda _: 0)
+    for _ in range(WARNINGS_MAX + 1):
+        assert look_up_descriptor(call)["id"] == 1
+    assert caplog.text.count("register the descriptor") == WARNINGS_MAX
 
 
 @known_fault
