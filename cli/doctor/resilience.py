@@ -74,8 +74,11 @@ def _topic_findings(health: Health) -> Iterator[Finding]:
         text = f"min.insync.replicas of {count(unknown, 'topic')} could not be read and is assumed to be 1"
         yield Finding(Severity.SKIPPED, "topics", text)
     elif health.topics and not risks and not health.problems():
-        text = f"{count(len(health.topics), 'topic')} checked; none stops if one broker fails"
-        yield Finding(Severity.OK, "topics", text)
+        internal = sum(topic.is_internal for topic in health.topics)
+        checked = count(len(health.topics) - internal, "topic")
+        if internal:
+            checked += f" and {count(internal, 'internal topic')}"
+        yield Finding(Severity.OK, "topics", f"{checked} checked; none stops if one broker fails")
 
 
 def _risk(topic: TopicMetadata, min_insync: int) -> Finding | None:

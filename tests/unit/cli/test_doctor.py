@@ -114,3 +114,18 @@ def test_a_topic_that_cannot_survive_another_failure_gets_a_warning(replicas, is
     for warning in warnings:
         assert f"one more failure stops {effect}" in warning.text
         assert cure in warning.cure
+
+
+@pytest.mark.parametrize(
+    ("names", "counted"),
+    [
+        (["orders"], "1 topic"),
+        (["orders", "__consumer_offsets"], "1 topic and 1 internal topic"),
+        (["__consumer_offsets", "__transaction_state"], "0 topics and 2 internal topics"),
+    ],
+)
+def test_internal_topics_are_counted_apart_from_those_that_topic_list_shows(names, counted):
+    partitions = {0: PartitionMetadata(0, 1, 0, (1, 2, 3), (1, 2, 3))}
+    topics = [TopicMetadata(name, ZERO_UUID, name.startswith("__"), partitions) for name in names]
+    health = Health(cluster=described("a", "b", "c"), topics=topics, log_dirs={}, min_insync=dict.fromkeys(names, 2))
+    assert f"{counted} checked; none stops if one broker fails" in [each.text for each in health_findings(health)]
