@@ -38,7 +38,7 @@ from tools.backup.replay_copy import is_ledger_denied
 from tools.backup.restore import ClusterRestore, Restore, RestoreOptions, some_of
 from tools.backup.survey import survey_backup
 from tools.backup.topic_choice import ALL_TOPICS, TopicChoice
-from tools.replay.last_run import describe_missing_ledger
+from tools.replay.last_run import describe_lost_runs
 
 #: Unless --timeout is given, each step may take this long, which outlasts a failover or a restart.
 _STEP_TIMEOUT_MS: Final = 60_000
@@ -66,7 +66,7 @@ async def backup(
         manifest, copied_bytes, deleted, left_out = await back_up(
             admin, folder, progress, full=full, skip_offline=skip_offline, foreign=foreign, topics=topics
         )
-        missing_ledger = await describe_missing_ledger(admin)
+        lost_runs = await describe_lost_runs(admin)
     echo(f"backed up {_describe(manifest)}")
     echo(f"copied {format_size(copied_bytes)} into {path}; it holds credentials and records, so keep it private")
     if foreign.omitted:
@@ -79,8 +79,8 @@ async def backup(
         echo(f"left out: {some_of(left_out)}")
     if is_denied and (manifest.lacks_replays or foreign.omitted):
         echo(f"the backup lacks what replays may have sent -> grant Read and DescribeConfigs on {REPLAY_LEDGER}")
-    if missing_ledger:
-        echo(missing_ledger)
+    if lost_runs:
+        echo(lost_runs)
     if deleted is not None and (gone := deleted.topics - left_out):
         echo(f"the cluster has deleted {some_of(gone)}; the last copy is now the backup in {deleted.path}")
     if deleted is not None and (dropped := deleted.topics & left_out):

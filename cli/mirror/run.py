@@ -20,7 +20,7 @@ from tools.mirror import switch as switching
 from tools.mirror.errors import MirrorError, SourceError, at_source
 from tools.mirror.follower import Mirror, read_bounds
 from tools.mirror.options import MirrorOptions
-from tools.replay.last_run import describe_missing_ledger
+from tools.replay.last_run import describe_lost_runs
 
 _LINE_INTERVAL_S: Final = 5
 _ALL_SWITCHED: Final = "the selected topics have been switched, so nothing is left to copy"
@@ -155,8 +155,8 @@ async def _prepared(source: Target, target: Target, options: MirrorOptions) -> A
             await origin.open(source.timeout_ms)
         mirror = Mirror(origin, destination, options, lambda text: echo(one_line(text), err=True))
         await mirror.prepare()
-        if missing_ledger := await describe_missing_ledger(origin):
-            mirror.note(missing_ledger)
+        if lost_runs := await describe_lost_runs(origin):
+            mirror.note(lost_runs)
         display = asyncio.create_task(_print_progress(mirror))
         try:
             yield mirror

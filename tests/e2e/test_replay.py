@@ -246,3 +246,27 @@ def test_the_searches_of_the_manual_run(lab, tmp_path, monkeypatch):
     with duckdb.connect(config={"autoinstall_known_extensions": False}) as database:
         assert sorted(database.sql(query).fetchall()) == [("failed", 9000), ("refunded", 700)]
     assert values(cluster, "large-orders") == [b'{"id":"190","status":"failed","cents":9000}']
+
+
+@pytest.mark.parametrize("loss", ["clear", "delete --yes"])
+@pytest.mark.parametrize("has_failed", [False, True])
+def test_a_ledger_that_lacks_a_run_is_named_although_another_topic_was_replayed_since(tmp_path, loss, has_failed):
+    def run(line):
+        return blumfeld(*line.split(), "--dir", str(tmp_path), check=False)
+
+    def is_named_by_a_backup():
+        output = run(f"backup {tmp_path / 'backup'}").stdout
+        assert "backed up" in output
+        return "what replays of dlq.jobs have sent" in output
+
+    with cluster_with_console(tmp_path, "-n", "1") as (cluster, _):
+        dead_letters(cluster, "jobs", [b"0", b"1"])
+        dead_letters(cluster, "other", [b"0"])
+        assert run("replay dlq.jobs --error even --send").returncode == 0
+        if has_failed:
+            assert run("replay dlq.jobs --pipe false --send").returncode == 1
+        assert (is_named_by_a_backup(), "_blumfeld_replays" in run("replay dlq.jobs").stderr) == (False, False)
+        assert run(f"topic {loss} _blumfeld_replays").returncode == 0
+        assert run("replay dlq.other --send").returncode == 0
+        is_named, warnings = is_named_by_a_backup(), run("replay dlq.jobs --send").stderr
+        assert (is_named, ("lacks the last run" if has_failed else "--in-doubt") in warnings) == (True, True)

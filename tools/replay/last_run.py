@@ -1,10 +1,12 @@
 """Compares the ledger with the last transaction of a topic's replays, which the coordinator keeps for about a week."""
 
+from collections.abc import Collection
 from typing import Final
 
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.topic_names import REPLAY_LEDGER
 from tools.backup.calls import BackupAdmin
+from tools.backup.manifest import BackupError
 from tools.backup.records import RecordReader
 from tools.backup.replay_copy import LEDGER_PARTITION
 from tools.backup.restore import some_of
@@ -14,21 +16,20 @@ TRANSACTIONAL_ID_PREFIX: Final = "blumfeld-replay."
 _LISTING_TIMEOUT_MS: Final = 2000
 
 
-async def describe_missing_ledger(admin: BackupAdmin) -> str | None:
-    """Return a warning if topics were replayed and the ledger is gone. A copy of the cluster cannot notice that."""
+async def describe_lost_runs(admin: BackupAdmin) -> str | None:
+    """Return a warning if the ledger lacks the last replay of a topic. A copy of the cluster cannot notice that."""
     try:
-        ledger = (await admin.describe_topics([REPLAY_LEDGER]))[REPLAY_LEDGER]
-        if not isinstance(ledger, KafkaError) or ledger.code is not ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-            return None
         names = [each.transactional_id for each in await admin.list_transactions(timeout_ms=_LISTING_TIMEOUT_MS)]
-    except KafkaError:
+        replays = [name for name in names if name.startswith(TRANSACTIONAL_ID_PREFIX)]
+        lost = await find_lost_runs(admin, replays) if replays else {}
+    except (KafkaError, BackupError):
         return None
-    topics = {name.removeprefix(TRANSACTIONAL_ID_PREFIX) for name in names if name.startswith(TRANSACTIONAL_ID_PREFIX)}
-    if not topics:
+    if not lost:
         return None
+    topics = some_of({name.removeprefix(TRANSACTIONAL_ID_PREFIX) for name in lost})
     return (
-        f"{REPLAY_LEDGER} is missing, so in the copy all that replays of {some_of(topics)} have sent counts as unsent "
-        "-> preview the first replay there, and choose its records with filters"
+        f"{REPLAY_LEDGER} is missing or incomplete, so in the copy what replays of {topics} have sent may count as "
+        "unsent -> preview the first replay there, and choose its records with filters"
     )
 
 
@@ -37,24 +38,30 @@ async def is_first_run(admin: BackupAdmin, transactional_id: str) -> bool:
     return all(each.transactional_id != transactional_id for each in await admin.list_transactions())
 
 
-async def lost_until_ms(admin: BackupAdmin, transactional_id: str) -> int:
-    """Return when the last transaction began if the ledger lacks that transaction, or else 0. Raises KafkaError."""
-    last = (await admin.describe_transactions([transactional_id]))[transactional_id]
-    if isinstance(last, KafkaError):
-        raise last
+async def find_lost_runs(admin: BackupAdmin, transactional_ids: Collection[str]) -> dict[str, int | None]:
+    """Return the ids whose last transaction the ledger lacks, each with its start. Raises BackupError and KafkaError.
+
+    The start is None if the loss is not certain: an aborted transaction may have been compacted, or denied its write.
+    """
+    began_ms, runs = {}, {}
+    for name, last in (await admin.describe_transactions(transactional_ids)).items():
+        if isinstance(last, KafkaError):
+            raise last
+        began_ms[name], runs[name] = last.start_time or admin.cluster.clock.wall_ms(), last
     ledger = (await admin.describe_topics([REPLAY_LEDGER]))[REPLAY_LEDGER]
     if isinstance(ledger, KafkaError):
         if ledger.code is not ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
             raise ledger
-    elif last.state != "CompleteCommit":
-        return 0
-    else:
-        # Compaction keeps the last transaction, which has the newest entries of the topic.
-        reached_epoch = -1
-        async for _, header, _ in RecordReader(admin, LEDGER_PARTITION, ledger.topic_id).batches():
-            if header.producer_id == last.producer_id:
-                # The commit of a batch raises the epoch by at most one (KIP-890).
-                reached_epoch = header.producer_epoch + (not header.is_control)
-        if reached_epoch >= last.producer_epoch:
-            return 0
-    return last.start_time or admin.cluster.clock.wall_ms()
+        return dict(began_ms)
+    # Compaction keeps the last committed transaction, which has the newest entries of the topic.
+    reached_epochs = {}
+    async for _, header, _ in RecordReader(admin, LEDGER_PARTITION, ledger.topic_id).batches():
+        # The commit of a batch raises the epoch by at most one (KIP-890).
+        reached_epochs[header.producer_id] = header.producer_epoch + (not header.is_control)
+    lost: dict[str, int | None] = {}
+    for name, last in runs.items():
+        if last.state == "CompleteCommit" and reached_epochs.get(last.producer_id, -1) < last.producer_epoch:
+            lost[name] = began_ms[name]
+        elif last.state == "CompleteAbort" and last.producer_id not in reached_epochs:
+            lost[name] = None
+    return lost

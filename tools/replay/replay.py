@@ -29,7 +29,7 @@ from tools.backup.replay_copy import create_ledger
 from tools.backup.replay_entries import LOST_UNTIL, UNTRANSLATED
 from tools.positions import Beginning, Position
 from tools.replay.dead_letters import DeadLetter, dead_letter_of
-from tools.replay.last_run import TRANSACTIONAL_ID_PREFIX, is_first_run, lost_until_ms
+from tools.replay.last_run import TRANSACTIONAL_ID_PREFIX, find_lost_runs, is_first_run
 from tools.replay.ledger import (
     LEDGER_TOPIC,
     REDRIVE_GROUP_PREFIX,
@@ -360,8 +360,14 @@ class Replay:
             if await is_first_run(self._admin, transactional_id):
                 # No copy has the transactional ids, whereas they outlast a topic that is created again.
                 self._facts = {UNTRANSLATED: 1} if self._surveyed.has_untranslated_namesake else {}
-            elif until_ms := await lost_until_ms(self._admin, transactional_id):
-                self._facts = {LOST_UNTIL: until_ms}
+            elif lost := await find_lost_runs(self._admin, [transactional_id]):
+                if (until_ms := lost[transactional_id]) is not None:
+                    self._facts = {LOST_UNTIL: until_ms}
+                else:
+                    self.notes.append(
+                        f"{LEDGER_TOPIC} lacks the last run for this topic, which did not finish. If {LEDGER_TOPIC} "
+                        "was deleted since, records that wait may have been sent before"
+                    )
         except KafkaError as error:
             if error.code not in (ErrorCode.UNSUPPORTED_VERSION, ErrorCode.TRANSACTIONAL_ID_NOT_FOUND):
                 self.notes.append(f"whether {LEDGER_TOPIC} has lost entries is unknown: {error}")

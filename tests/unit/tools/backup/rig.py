@@ -105,6 +105,9 @@ class Rig(BackupAdmin):
     async def list_transactions(self, **_):
         return [SimpleNamespace(transactional_id=each) for each in self.transactional_ids]
 
+    async def describe_transactions(self, names):
+        return dict.fromkeys(names, SimpleNamespace(start_time=1))
+
     async def list_groups(self):
         return []
 

@@ -455,4 +455,4 @@ def test_a_backup_names_the_replays_whose_ledger_was_deleted(tmp_path, monkeypat
     for transactional_id, is_named in (("billing", False), ("blumfeld-replay.dlq", True)):
         source.transactional_ids = [transactional_id]
         asyncio.run(run.backup(SimpleNamespace(timeout_ms=1), tmp_path / "backup", full=False))
-        assert ("is missing, so in the copy all that replays of" in capsys.readouterr().out) == is_named
+        assert ("in the copy what replays of dlq have sent" in capsys.readouterr().out) == is_named
