@@ -132,6 +132,9 @@ def kafka_python_member(bootstrap: str, topic: str, group: str, instance: str | 
     )
     consumer.subscribe([topic], listener=Listener())
     load_partitions(consumer, topic)
+    if instance is not None:
+        # kafka-python 3.0 repeats a join that completes between two polls, and a leader's second join is a rebalance.
+        consumer._coordinator.ensure_active_group()
     while not printer.closing.is_set():
         try:
             batches = consumer.poll(_POLL_MS, max_records=_RECORDS_MAX)
