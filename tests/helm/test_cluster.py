@@ -90,12 +90,13 @@ class Release:
 
 @pytest.fixture
 def release(pods):
-    namespace = f"test-{len(pods.started)}"
+    namespace = f"test-{len(pods.plane.call('/api/v1/namespaces')['items'])}"
     labels = {"pod-security.kubernetes.io/enforce": "restricted"}
     pods.plane.call("/api/v1/namespaces", "POST", {"metadata": {"name": namespace, "labels": labels}})
     release = Release(pods, namespace)
     yield release
-    release.kubectl("delete", "statefulsets,deployments,jobs", "--all")
+    # The node ports of a service belong to all namespaces.
+    release.kubectl("delete", "statefulsets,deployments,jobs,services", "--all")
     wait_for(lambda: not pods.running or None, "the pods have stopped", 120)
     assert not [pod.directory for pod in pods.started if pod.namespace == namespace and "Traceback" in pod.log()]
 
