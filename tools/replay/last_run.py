@@ -21,14 +21,21 @@ async def describe_lost_runs(admin: BackupAdmin) -> str | None:
     try:
         names = [each.transactional_id for each in await admin.list_transactions(timeout_ms=_LISTING_TIMEOUT_MS)]
         replays = [name for name in names if name.startswith(TRANSACTIONAL_ID_PREFIX)]
-        lost = await find_lost_runs(admin, replays) if replays else {}
+        if not replays:
+            return None
+        ledger = (await admin.describe_topics([REPLAY_LEDGER]))[REPLAY_LEDGER]
+        if not isinstance(ledger, KafkaError) and any(each.leader_id < 0 for each in ledger.partitions.values()):
+            # Reading would wait until the timeout, also in `backup --skip-offline`.
+            return None
+        lost = await find_lost_runs(admin, replays)
     except (KafkaError, BackupError):
         return None
     if not lost:
         return None
     topics = some_of({name.removeprefix(TRANSACTIONAL_ID_PREFIX) for name in lost})
+    verdict = "is missing or incomplete" if any(lost.values()) else "may be incomplete"
     return (
-        f"{REPLAY_LEDGER} is missing or incomplete, so in the copy what replays of {topics} have sent may count as "
+        f"{REPLAY_LEDGER} {verdict}, so in the copy what replays of {topics} have sent may count as "
         "unsent -> preview the first replay there, and choose its records with filters"
     )
 

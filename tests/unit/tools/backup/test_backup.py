@@ -9,16 +9,18 @@ from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 
 from cli.backup import run
 from cli.failures import CommandFailed
 from client.admin.cluster import DamagedOffsets
+from client.network.metadata import PartitionMetadata, TopicMetadata
 from client.offsets import OffsetAndMetadata
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
-from cluster.metadata.topic_names import CONSUMER_OFFSETS
+from cluster.metadata.topic_names import CONSUMER_OFFSETS, REPLAY_LEDGER
 from cluster.records.batch import HEADER_SIZE, parse_header, stamp
 from cluster.records.compression import CompressionType
 from cluster.records.record import ControlType, EndTxnMarker, assemble, build_end_txn_marker
@@ -27,6 +29,7 @@ from tests.unit.tools.backup.rig import KEY, Rig, batch_at
 from tools.backup import calls, cut, folder, partition_copier
 from tools.backup.backup import can_extend_compacted
 from tools.backup.manifest import BackupError, BatchFile, GroupOffsets, PartitionCopy
+from tools.replay.last_run import describe_lost_runs
 
 
 @pytest.fixture(autouse=True)
@@ -456,3 +459,26 @@ def test_a_backup_names_the_replays_whose_ledger_was_deleted(tmp_path, monkeypat
         source.transactional_ids = [transactional_id]
         asyncio.run(run.backup(SimpleNamespace(timeout_ms=1), tmp_path / "backup", full=False))
         assert ("in the copy what replays of dlq have sent" in capsys.readouterr().out) == is_named
+
+
+def test_the_check_of_replays_does_not_wait_for_a_ledger_without_a_leader(tmp_path):
+    source = Rig(tmp_path)
+    source.transactional_ids = ["blumfeld-replay.dlq"]
+    ledger = TopicMetadata(REPLAY_LEDGER, source.topic_id, False, {0: PartitionMetadata(0, -1, 3)})
+    source.describe_topics = AsyncMock(return_value={REPLAY_LEDGER: ledger})
+    source.offsets_at = AsyncMock(side_effect=AssertionError("this call would wait until its timeout"))
+    assert asyncio.run(describe_lost_runs(source)) is None
+
+
+@pytest.mark.parametrize(("state", "verdict"), [("CompleteCommit", "is missing or"), ("CompleteAbort", "may be")])
+def test_a_ledger_is_not_called_incomplete_for_a_replay_whose_write_may_have_been_denied(
+    tmp_path, monkeypatch, state, verdict
+):
+    source, name = Rig(tmp_path, batch_at(0, "a")), "blumfeld-replay.dlq"
+    source.transactional_ids = [name]
+    monkeypatch.setattr("tools.replay.last_run.LEDGER_PARTITION", KEY)
+    ledger = TopicMetadata(REPLAY_LEDGER, source.topic_id, False, {0: PartitionMetadata(0, 1, 0)})
+    source.describe_topics = AsyncMock(return_value={REPLAY_LEDGER: ledger})
+    last = SimpleNamespace(state=state, start_time=1, producer_id=7, producer_epoch=1)
+    source.describe_transactions = AsyncMock(return_value={name: last})
+    assert f"{REPLAY_LEDGER} {verdict} incomplete" in asyncio.run(describe_lost_runs(source))
