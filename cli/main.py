@@ -81,19 +81,21 @@ _NEEDS_UNIX = {
     *("demo", "up", "down", "run", "node", "chaos", "fault", "fault-proxy", "console", "registry", "verify"),
     *("backup", "restore", "store", "mirror", "salvage", "serve", "config", "completion", "rest-proxy"),
 }
-#: Subcommand -> what of it has the grade "preview" in the README.
+#: Command -> what of it has the grade "preview" in the README.
 _PREVIEW = {
     **dict.fromkeys(("backup", "restore", "store", "mirror", "salvage", "replay"), "this command"),
     **dict.fromkeys(("registry", "schema", "rest-proxy", "console"), "this command"),
     "run": "--chaos",
     "consume": "searching",
+    "group redrive": "this command",
 }
 
 
-def _mark_as_preview(command: click.Command, part: str) -> None:
-    command.epilog = f"Preview: {part} is less proven than the replicated log."
-    for each in command.commands.values() if isinstance(command, click.Group) else ():
-        _mark_as_preview(each, part)
+def _mark_previews(command: click.Command, path: str, inherited: str | None = None) -> None:
+    if part := _PREVIEW.get(path, inherited):
+        command.epilog = f"Preview: {part} is less proven than the replicated log."
+    for name, each in command.commands.items() if isinstance(command, click.Group) else ():
+        _mark_previews(each, f"{path} {name}", part)
 
 
 def load_command(name: str) -> click.Command:
@@ -101,8 +103,7 @@ def load_command(name: str) -> click.Command:
     module = import_module(PACKAGE_PREFIX + _MODULES.get(name, f"cli.{name}.command"))
     command = getattr(module, name.replace("-", "_"))
     assert isinstance(command, click.Command), f"{name} is a command"
-    if name in _PREVIEW:
-        _mark_as_preview(command, _PREVIEW[name])
+    _mark_previews(command, name)
     return command
 
 
