@@ -26,7 +26,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
         getattr(super(), "_run_once")()  # noqa: B009
 
 
-def run(scenario: Callable[[], Awaitable[None]], limit_s: float = 600) -> None:
+def run(scenario: Callable[[], Awaitable[None]], limit_s: float = 600, loop_factory: Any = VirtualLoop) -> None:
     """Run `scenario` in virtual time, and fail if it takes longer than `limit_s` virtual seconds.
 
     The jobs of a real disk run at once, because virtual time would race ahead of their threads.
@@ -37,5 +37,5 @@ def run(scenario: Callable[[], Awaitable[None]], limit_s: float = 600) -> None:
             await scenario()
 
     at_once = patch.object(Threads, "start", lambda _threads, work: run_now(work))
-    with at_once, asyncio.Runner(loop_factory=VirtualLoop) as runner:
+    with at_once, asyncio.Runner(loop_factory=loop_factory) as runner:
         runner.run(main())

@@ -9,8 +9,9 @@ from cluster.metadata.image import MetadataImage
 from cluster.seams import StateMachine
 from controller.server import ControllerServer, RunningQuorum
 from tests.fakes.clocks import LoopClock
+from tests.fakes.network import CalmNetwork
 from tests.sim.host import SimRng
-from tests.unit.controller.fakes import FakeNet, Group, Hub, Spawner
+from tests.unit.controller.fakes import Group, Spawner
 from tests.unit.controller.raft.disk import VoterDisk
 
 VOTERS = {100 + n: Endpoint("controller", 9100 + n) for n in range(3)}
@@ -20,11 +21,11 @@ class Controllers:
     """A group of controllers that a test can start and kill. `image` is their committed metadata."""
 
     def __init__(self, **keys: str) -> None:
-        self.hub = Hub()
+        self.network = CalmNetwork()
         self.group = Group()
         self.clock = LoopClock()
         self.spawners = {node_id: Spawner() for node_id in VOTERS}
-        self.nets = {node_id: FakeNet(self.hub, f"controller-{node_id}") for node_id in VOTERS}
+        self.nets = {node_id: self.network.net(f"controller-{node_id}", "controller") for node_id in VOTERS}
         self._keys = {key.replace("_", "."): value for key, value in keys.items()}
         self.servers = {node_id: self._server(node_id) for node_id in VOTERS}
 
@@ -61,8 +62,7 @@ class Controllers:
     async def kill(self, node_id: int) -> None:
         """Kill a controller as with kill -9. If it was the leader, the group has no leader afterwards."""
         del self.group.members[node_id]
-        self.hub.kill(self.nets[node_id])
-        await self.spawners[node_id].cancel_all()
+        await self.network.kill(self.nets[node_id], self.spawners[node_id])
         if self.group.leader_id == node_id:
             self.group.leader_id = None
 

@@ -1,24 +1,11 @@
-"""Small, deterministic in-memory fakes for the controller: a network and a quorum."""
+"""Small, deterministic in-memory fakes for the controller: a task spawner and a quorum."""
 
 import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any
 
-from cluster.ids import Endpoint
 from cluster.metadata.releases import CURRENT
-from cluster.seams import (
-    CallHandler,
-    NotLeader,
-    Refused,
-    StateMachine,
-    Stream,
-    StreamBroken,
-    StreamHandler,
-    Task,
-    Unavailable,
-    UnknownOutcome,
-    VoterState,
-)
+from cluster.seams import NotLeader, StateMachine, Task, UnknownOutcome, VoterState
 
 LATENCY_MS = 1
 
@@ -45,145 +32,6 @@ class Spawner:
         error = None if task.cancelled() else task.exception()
         if error is not None:
             self.failures.append(error)
-
-
-class Pipe(Stream):
-    """One side of a stream; `other` is the other side."""
-
-    other: "Pipe"
-
-    def __init__(self) -> None:
-        self._inbox: asyncio.Queue[bytes | None] = asyncio.Queue()
-        self.broken = False
-        self.muted = False
-
-    async def send(self, message: bytes) -> None:
-        if self.broken:
-            raise StreamBroken("broken")
-        await asyncio.sleep(LATENCY_MS / 1000)
-        if self.broken:
-            raise StreamBroken("broken")
-        if not self.muted:
-            self.other._inbox.put_nowait(message)
-
-    async def recv(self) -> bytes:
-        message = None if self.broken and self._inbox.empty() else await self._inbox.get()
-        if message is None:
-            raise StreamBroken("broken")
-        return message
-
-    def abort(self) -> None:
-        """Break the stream. The other side is notified unless the stream is muted."""
-        for side in (self,) if self.muted else (self, self.other):
-            if not side.broken:
-                side.broken = True
-                side._inbox.put_nowait(None)
-
-
-class Hub:
-    """The fake network's registry of listeners. It can kill and mute them."""
-
-    def __init__(self) -> None:
-        self.nets: dict[Endpoint, FakeNet] = {}
-
-    def kill(self, net: "FakeNet") -> None:
-        """Close the port of `net` and break its streams, as with kill -9."""
-        self.nets = {endpoint: other for endpoint, other in self.nets.items() if other is not net}
-        net.kill()
-
-    def mute(self, net: "FakeNet") -> None:
-        """Drop all traffic to and from `net` without breaking its streams, as with an unplugged cable."""
-        net.muted = True
-        for pipe in net.pipes:
-            pipe.muted = pipe.other.muted = True
-
-    def unmute(self, net: "FakeNet") -> None:
-        """Restore the traffic of `net` and break its earlier streams."""
-        net.muted = False
-        for pipe in net.pipes:
-            if pipe.muted:
-                pipe.muted = pipe.other.muted = False
-                pipe.abort()
-
-
-class FakeNet:
-    max_message_bytes = 2**26
-
-    def __init__(self, hub: Hub, name: str) -> None:
-        self._hub = hub
-        self._name = name
-        self._calls: dict[str, CallHandler] = {}
-        self._streams: dict[str, StreamHandler] = {}
-        self._tasks: list[asyncio.Task[None]] = []
-        self.pipes: list[Pipe] = []
-        self.muted = False
-        self.dead = False
-
-    async def call(self, peer: Endpoint, method: str, request: bytes, timeout_ms: int, *, receiver: str = "") -> bytes:
-        async def ask() -> bytes:
-            await asyncio.sleep(LATENCY_MS / 1000)
-            server = self._server(peer)
-            if server.muted or self.muted:
-                await asyncio.Event().wait()
-            if method not in server._calls:
-                raise Unavailable(f"no {method}")
-            response = await server._calls[method](self._name, request)
-            await asyncio.sleep(LATENCY_MS / 1000)
-            if server.dead or self.dead:
-                raise Unavailable("died")
-            return response
-
-        try:
-            async with asyncio.timeout(timeout_ms / 1000):
-                return await ask()
-        except TimeoutError:
-            raise Unavailable("timed out") from None
-        except ValueError as error:
-            raise Unavailable(str(error)) from None
-
-    async def open(self, peer: Endpoint, method: str, timeout_ms: int, *, receiver: str = "") -> Stream:
-        await asyncio.sleep(LATENCY_MS / 1000)
-        server = self._server(peer)
-        if server.muted or self.muted:
-            await asyncio.sleep(timeout_ms / 1000)
-            raise Unavailable("timed out")
-        ours, theirs = Pipe(), Pipe()
-        ours.other, theirs.other = theirs, ours
-        self.pipes.append(ours)
-        server.pipes.append(theirs)
-        server._tasks.append(asyncio.get_running_loop().create_task(server._serve(method, self._name, theirs)))
-        return ours
-
-    def serve_call(self, method: str, handler: CallHandler) -> None:
-        self._calls[method] = handler
-
-    def serve_stream(self, method: str, handler: StreamHandler) -> None:
-        self._streams[method] = handler
-
-    async def start(self, listen: Endpoint) -> Endpoint:
-        self._hub.nets[listen] = self
-        return listen
-
-    async def stop(self) -> None:
-        self._hub.kill(self)
-        await asyncio.gather(*self._tasks, return_exceptions=True)
-
-    def kill(self) -> None:
-        self.dead = True
-        for pipe in self.pipes:
-            pipe.abort()
-
-    def _server(self, peer: Endpoint) -> "FakeNet":
-        server = self._hub.nets.get(peer)
-        if server is None or self.dead:
-            raise Refused(f"nobody listens at {peer}")
-        return server
-
-    async def _serve(self, method: str, peer: str, stream: Pipe) -> None:
-        try:
-            await self._streams[method](peer, stream)
-        finally:
-            stream.abort()
 
 
 class Group:

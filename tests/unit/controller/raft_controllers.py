@@ -15,9 +15,8 @@ from controller.raft.quorum import PySyncObjQuorum
 from controller.raft.settings import RaftSettings
 from controller.server import ControllerServer
 from tests.fakes.clocks import LoopClock
-from tests.fakes.virtual_loop import run
+from tests.fakes.network import CalmNetwork, run
 from tests.sim.host import SimRng
-from tests.unit.controller.fakes import FakeNet, Hub
 from tests.unit.controller.raft.disk import VoterDisk
 
 
@@ -29,9 +28,9 @@ class Controllers:
     """Controllers on the real quorum, of which 1, 2 and 3 are voters."""
 
     def __init__(self):
-        self.hub, self.nets = Hub(), {}
+        self.network, self.nets = CalmNetwork(), {}
         self.disks, self.servers, self.machines, self.quorums, self.spawners, self.failures = {}, {}, {}, {}, {}, {}
-        self.client = FakeNet(self.hub, "broker-9")
+        self.client = self.network.net("broker-9")
 
     async def start(self, *node_ids, rules=CURRENT.rules):
         for node_id in node_ids:
@@ -47,7 +46,7 @@ class Controllers:
             keys["controller.quorum.bootstrap.servers"] = str(address(1))
         config = node_config(BrokerProperties.of(keys))
         clock, rng = LoopClock(), SimRng(node_id)
-        net = self.nets[node_id] = FakeNet(self.hub, f"controller-{node_id}")
+        net = self.nets[node_id] = self.network.net(f"controller-{node_id}")
         disk = self.disks.setdefault(node_id, VoterDisk())
         spawner = self.spawners[node_id] = TaskSpawner(lambda _, error: self.failures.setdefault(node_id, error))
 
@@ -66,8 +65,7 @@ class Controllers:
     async def kill(self, *node_ids):
         for node_id in node_ids:
             del self.servers[node_id]
-            self.hub.kill(self.nets[node_id])
-            await self.spawners[node_id].cancel_all()
+            await self.network.kill(self.nets[node_id], self.spawners[node_id])
 
     @property
     def leader(self):

@@ -4,20 +4,21 @@ import asyncio
 
 import pytest
 
+from cluster.ids import Endpoint
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.messages import WatchChunk, WatchRequest, WatchUpdate
 from cluster.metadata.records import MetadataEntry
 from cluster.metadata.serde import codec
 from cluster.metadata.updates import image_after
-from cluster.seams import StreamBroken
+from cluster.seams import Stream
 from cluster.tasks import steps
 from cluster.timeouts import DEFAULT_TIMEOUTS
 from controller import metadata_log
 from controller.metadata_log import MetadataLog
 from tests.fakes.clocks import LoopClock
+from tests.fakes.network import CalmNetwork, run
 from tests.fakes.steps import result_of
-from tests.fakes.virtual_loop import run
-from tests.unit.controller.fakes import Pipe
+from tests.sim.net import WINDOW_BYTES
 from tests.unit.controller.world import World
 
 
@@ -44,10 +45,18 @@ def _follow(log: MetadataLog, image: MetadataImage) -> MetadataImage:
     return image
 
 
-def _pipes() -> tuple[Pipe, Pipe]:
-    ours, theirs = Pipe(), Pipe()
-    ours.other, theirs.other = theirs, ours
-    return ours, theirs
+async def _stream_ends() -> tuple[Stream, Stream]:
+    """Return both ends of a stream that only the test reads, writes and aborts."""
+    network, accepted = CalmNetwork(), asyncio.Queue()
+
+    async def accept(_peer: str, stream: Stream) -> None:
+        accepted.put_nowait(stream)
+        await asyncio.Event().wait()
+
+    server = network.net("controller-1")
+    server.serve_stream("watch", accept)
+    endpoint = await server.start(Endpoint("host", 1))
+    return await network.net("broker-1").open(endpoint, "watch", 1000), await accepted.get()
 
 
 def _world() -> World:
@@ -146,7 +155,7 @@ def test_a_watcher_gets_updates_immediately_and_large_ones_in_chunks(monkeypatch
         world = World()
         world.start(1)
         log = _filled(world)
-        ours, theirs = _pipes()
+        ours, theirs = await _stream_ends()
         serving = asyncio.ensure_future(log.serve_watch("broker-1", theirs))
         await ours.send(codec(WatchRequest).encode(WatchRequest(offset=world.image.offset)))
         await asyncio.sleep(1)
@@ -176,7 +185,7 @@ def test_a_watcher_disconnect_is_detected_while_idle() -> None:
     async def scenario() -> None:
         world = World()
         log = _filled(world)
-        ours, theirs = _pipes()
+        ours, theirs = await _stream_ends()
         serving = asyncio.ensure_future(log.serve_watch("broker-1", theirs))
         await ours.send(codec(WatchRequest).encode(WatchRequest(offset=world.image.offset)))
         await asyncio.sleep(1)
@@ -188,23 +197,10 @@ def test_a_watcher_disconnect_is_detected_while_idle() -> None:
 
 
 def test_a_watcher_that_does_not_read_is_disconnected() -> None:
-    class Stuck(Pipe):
-        def __init__(self) -> None:
-            super().__init__()
-            self._aborted = asyncio.Event()
-
-        async def send(self, message: bytes) -> None:
-            await self._aborted.wait()
-            raise StreamBroken("aborted")
-
-        def abort(self) -> None:
-            super().abort()
-            self._aborted.set()
-
     async def scenario() -> None:
         log = _filled(_world())
-        ours, theirs = Pipe(), Stuck()
-        ours.other, theirs.other = theirs, ours
+        ours, theirs = await _stream_ends()
+        await theirs.send(bytes(WINDOW_BYTES))
         serving = asyncio.ensure_future(log.serve_watch("broker-1", theirs))
         await ours.send(codec(WatchRequest).encode(WatchRequest(offset=-1)))
         started = LoopClock().now_ms()
@@ -216,7 +212,7 @@ def test_a_watcher_that_does_not_read_is_disconnected() -> None:
 
 def test_a_malformed_message_from_a_watcher_ends_its_stream() -> None:
     async def scenario() -> None:
-        ours, theirs = _pipes()
+        ours, theirs = await _stream_ends()
         await ours.send(b"\xff\xff")
         await _filled(_world()).serve_watch("broker-1", theirs)
 

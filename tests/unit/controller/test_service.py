@@ -22,9 +22,8 @@ from cluster.metadata.messages import (
 from cluster.metadata.results import AppliedCommand, BrokerRegistered, CommandFailed
 from cluster.metadata.serde import codec
 from controller.proposals import IN_FLIGHT_MAX
-from tests.fakes.virtual_loop import run
+from tests.fakes.network import run
 from tests.unit.controller.controllers import VOTERS, Controllers
-from tests.unit.controller.fakes import FakeNet
 from tests.unit.controller.world import registration
 
 
@@ -32,8 +31,8 @@ class Caller:
     """A client of the controllers' RPC methods."""
 
     def __init__(self, controllers: Controllers) -> None:
-        self._hub = controllers.hub
-        self._net = FakeNet(controllers.hub, "broker-9")
+        self._network = controllers.network
+        self._net = self._network.net("broker-9")
 
     async def raw(self, node_id: int, data: bytes) -> object:
         return codec(SubmitResponse).decode(await self._net.call(VOTERS[node_id], SUBMIT, data, 5000)).outcome
@@ -53,7 +52,7 @@ class Caller:
         request = SubmitRequest(
             client=ZERO_UUID, sequence=0, settled_below=0, command=registration(broker_id), timeout_ms=1000
         )
-        net = FakeNet(self._hub, f"broker-{caller or broker_id}")
+        net = self._network.net(f"broker-{caller or broker_id}")
         response = await net.call(VOTERS[node_id], SUBMIT, codec(SubmitRequest).encode(request), 5000)
         return codec(SubmitResponse).decode(response).outcome
 

@@ -31,7 +31,7 @@ from tests.sim.loop import Process, ProcessExit
 from tests.unit.broker.api.rig import cluster_image, partition_image
 from tests.unit.broker.log.cleaner.compacted import carry_out
 from tests.unit.broker.log.logs import NOW, at, plain, read_bytes, records_of, write_catalog
-from tests.unit.controller.fakes import FakeNet, Hub, Spawner
+from tests.unit.controller.fakes import Spawner
 
 NAME = TopicPartition("t", 0)
 PROPERTIES = BrokerProperties.of(
@@ -82,7 +82,7 @@ class Broker:
         self.logs = open_log_dir(disk, cluster_id="c", node_id=self.broker_id, new_directory_id=Uuid(b"d" * 16))
         self.logs.load(lambda _: configs.log_config(self.image, "t"))
         followers = FollowerStreams(
-            net=FakeNet(Hub(), "broker"),
+            net=None,
             clock=clock,
             spawner=Spawner(),
             flusher=self.flusher,

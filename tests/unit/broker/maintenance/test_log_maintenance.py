@@ -35,7 +35,7 @@ from tests.fakes.virtual_loop import run
 from tests.unit.broker.log.cleaner.compacted import final_state, keyed
 from tests.unit.broker.log.logs import NOW
 from tests.unit.broker.peer_state.rig import peer_table
-from tests.unit.controller.fakes import FakeNet, Hub, Spawner
+from tests.unit.controller.fakes import Spawner
 
 SETTINGS = {"log.cleanup.policy": "compact", "log.segment.bytes": "600", "log.cleaner.backoff.ms": "100"}
 PROPERTIES = BrokerProperties.of(SETTINGS)
@@ -103,7 +103,7 @@ class House:
             configs=(configs := TopicConfigs(properties, 1)),
             clock=clock,
             followers=FollowerStreams(
-                net=FakeNet(Hub(), "broker-1"),
+                net=None,
                 clock=clock,
                 spawner=Spawner(),
                 flusher=flusher,

@@ -20,10 +20,10 @@ from cluster.metadata.records import NO_LEADER, BrokerSetup, Listener
 from cluster.metadata.results import TopicsCreated
 from cluster.metadata.serde import codec
 from cluster.seams import StreamBroken, UnknownOutcome
-from tests.fakes.virtual_loop import run
+from tests.fakes.network import run
 from tests.sim.host import SimRng
 from tests.unit.controller.controllers import VOTERS, Controllers
-from tests.unit.controller.fakes import FakeNet, FakeQuorum, Spawner
+from tests.unit.controller.fakes import FakeQuorum, Spawner
 
 
 class Broker:
@@ -40,10 +40,11 @@ class Broker:
     ) -> None:
         self.broker_id = broker_id
         self.spawner = Spawner()
-        self.net = FakeNet(controllers.hub, f"broker-{broker_id}")
+        self._machine = f"machine-{broker_id}-{life}"
+        self.net = controllers.network.net(f"broker-{broker_id}", self._machine)
         self.endpoint = Endpoint("broker", 9200 + broker_id)
         self.images: list[tuple[MetadataImage, MetadataImage]] = []
-        self._hub = controllers.hub
+        self._network = controllers.network
         self.link = ControllerLink(
             logs=LeaderlessLogs(lambda _: None),
             is_short_of_space=lambda: False,
@@ -71,8 +72,21 @@ class Broker:
         return self
 
     async def kill(self) -> None:
-        self._hub.kill(self.net)
-        await self.spawner.cancel_all()
+        await self._network.kill(self.net, self.spawner)
+
+    def mute(self) -> None:
+        """Block the traffic with the controllers without breaking a stream, as with an unplugged cable."""
+        self._network.cut(self._machine, "controller")
+        self._network.cut("controller", self._machine)
+
+    def unmute(self) -> None:
+        self.break_streams()
+        self._network.heal(self._machine, "controller")
+        self._network.heal("controller", self._machine)
+
+    def break_streams(self) -> None:
+        for stream in tuple(self.net._open):
+            stream.abort()
 
     async def create(self, name: str, replication_factor: int = 1) -> TopicsCreated:
         topic = NewTopic(name=name, replication_factor=replication_factor)
@@ -190,7 +204,7 @@ def test_a_killed_broker_is_fenced_within_milliseconds() -> None:
 def test_a_silent_broker_is_fenced_when_its_lease_ends() -> None:
     async def scenario(controllers: Controllers) -> None:
         brokers = await _three(controllers)
-        controllers.hub.mute(brokers[0].net)
+        brokers[0].mute()
         took_ms = await controllers.until(lambda: _fenced(controllers, 1))
         assert 1400 <= took_ms <= 2200
         for broker in brokers:
@@ -202,8 +216,7 @@ def test_a_silent_broker_is_fenced_when_its_lease_ends() -> None:
 def test_a_broken_session_alone_does_not_fence() -> None:
     async def scenario(controllers: Controllers) -> None:
         (broker, *others) = await _three(controllers)
-        for pipe in list(broker.net.pipes):
-            pipe.abort()
+        broker.break_streams()
         await asyncio.sleep(3)
         assert not _fenced(controllers, 1)
         unfencings = [new for new, old in broker.images if old.brokers.get(1) is not new.brokers.get(1)]
@@ -254,7 +267,7 @@ def test_only_the_broker_on_the_node_of_the_former_controller_is_fenced_at_once(
         assert await beside.link.wait_unfenced(5000)
         if not is_reachable:
             # This broker can reach the controllers, but they cannot reach it. It is in doubt until it has connected.
-            del controllers.hub.nets[brokers[0].endpoint]
+            del controllers.network.listeners[brokers[0].endpoint]
         await controllers.kill(100)
         await beside.kill()
         controllers.group.elect(101)
@@ -392,7 +405,8 @@ def test_a_command_that_fails_as_a_whole_raises_its_code() -> None:
 def test_a_restarted_broker_registers_before_its_previous_lease_expires() -> None:
     async def scenario(controllers: Controllers) -> None:
         (first, *others) = await _three(controllers)
-        controllers.hub.mute(first.net)
+        first.mute()
+        del controllers.network.listeners[first.endpoint]
         second = await Broker(controllers, 1, life=2).start()
         assert await second.link.wait_unfenced(1000)
         assert second.link.broker_epoch > first.link.broker_epoch
@@ -526,11 +540,11 @@ def test_each_failure_of_a_broker_is_logged_once_while_commits_take_seconds(monk
         broker, *others = await _three(controllers)
         _slow_down_commits(monkeypatch)
         for failures in (1, 2):
-            controllers.hub.mute(broker.net)
+            broker.mute()
             await asyncio.sleep(10)
             assert _fenced(controllers, 1)
             assert caplog.text.count("fencing broker 1") == failures
-            controllers.hub.unmute(broker.net)
+            broker.unmute()
             await asyncio.sleep(15)
             assert not _fenced(controllers, 1)
         for each in (broker, *others):
@@ -556,7 +570,7 @@ def test_a_shutdown_does_not_wait_for_controllers_that_are_gone() -> None:
 def test_a_node_cannot_act_for_another_broker() -> None:
     async def scenario(controllers: Controllers) -> None:
         (broker, *others) = await _three(controllers)
-        outsider = FakeNet(controllers.hub, "broker-2")
+        outsider = controllers.network.net("broker-2")
         stream = await outsider.open(VOTERS[100], SESSION, 100)
         heartbeat = Heartbeat(
             broker_id=1,
@@ -576,9 +590,9 @@ def test_a_node_cannot_act_for_another_broker() -> None:
 def test_a_fenced_broker_that_comes_back_is_unfenced_again() -> None:
     async def scenario(controllers: Controllers) -> None:
         (broker, *others) = await _three(controllers)
-        controllers.hub.mute(broker.net)
+        broker.mute()
         await controllers.until(lambda: _fenced(controllers, 1))
-        controllers.hub.unmute(broker.net)
+        broker.unmute()
         await controllers.until(lambda: not _fenced(controllers, 1))
         assert await broker.link.wait_unfenced(1000)
         for each in (broker, *others):

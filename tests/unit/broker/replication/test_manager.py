@@ -42,7 +42,7 @@ from tests.fakes.virtual_loop import run
 from tests.unit.broker.api.rig import cluster_image
 from tests.unit.broker.log.logs import remove_catalog, write_catalog
 from tests.unit.broker.replication.rig import WALL_MS, records
-from tests.unit.controller.fakes import FakeNet, Hub, Spawner
+from tests.unit.controller.fakes import Spawner
 
 PARTITION = TopicPartition("t", 0)
 OLD, NEW = Uuid(b"o" * 16), Uuid(b"n" * 16)
@@ -60,7 +60,7 @@ def manager(directory: Path, disk: HostDisk | None = None) -> tuple[ReplicaManag
         configs=TopicConfigs(BrokerProperties.of({}), 1),
         clock=clock,
         followers=FollowerStreams(
-            net=FakeNet(Hub(), "broker-1"),
+            net=None,
             clock=clock,
             spawner=Spawner(),
             flusher=flusher,

@@ -17,9 +17,10 @@ from cluster.records import batch
 from cluster.rpc.replication_pb2 import FollowerFrame, Hello, LeaderFrame, Subscribe
 from cluster.seams import Stream, StreamBroken
 from tests.fakes.clocks import LoopClock
-from tests.fakes.virtual_loop import run
+from tests.fakes.network import CalmNetwork, run
+from tests.sim.net import SimNet
 from tests.unit.broker.replication.rig import TOPIC_ID, WALL_MS, image, records, replica
-from tests.unit.controller.fakes import FakeNet, Hub, Spawner
+from tests.unit.controller.fakes import Spawner
 
 LEADER = Endpoint("leader", 1)
 
@@ -44,7 +45,7 @@ class NarrowStream(Stream):
             self._end.exception()
 
 
-def leader_streams(net: FakeNet, spawner: Spawner, partition: Partition, **options) -> LeaderStreams:
+def leader_streams(net: SimNet, spawner: Spawner, partition: Partition, **options) -> LeaderStreams:
     return LeaderStreams(
         net=net,
         clock=LoopClock(),
@@ -57,7 +58,7 @@ def leader_streams(net: FakeNet, spawner: Spawner, partition: Partition, **optio
     )
 
 
-class ServingNet(FakeNet):
+class ServingNet(SimNet):
     async def serve(self, method: str, peer: str, stream: Stream) -> None:
         await self._streams[method](peer, stream)
 
@@ -69,7 +70,7 @@ def test_a_send_failure_is_not_ignored(tmp_path: Path) -> None:
         partition = replica(tmp_path, 1)
         partition.on_image(image(1, 1), now_ms=0)
         partition.leading().append(records("a"), 1, WALL_MS)
-        net, spawner = ServingNet(Hub(), "broker-1"), Spawner()
+        net, spawner = CalmNetwork().net("broker-1", kind=ServingNet), Spawner()
         leader_streams(net, spawner, partition)
         subscribe = Subscribe(handle=1, topic_id=TOPIC_ID, leader_epoch=1, last_epoch=-1)
         hello = FollowerFrame(hello=Hello(broker_id=2, broker_epoch=102), subscribe=[subscribe])
@@ -115,7 +116,7 @@ def test_a_high_watermark_is_sent_with_the_next_record_or_alone_after_a_delay(tm
     async def scene() -> None:
         partition = replica(tmp_path, 1)
         partition.on_image(image(1, 1, isr=(1, 2)), now_ms=0)
-        net, spawner, stream = ServingNet(Hub(), "broker-1"), Spawner(), RecordingStream()
+        net, spawner, stream = CalmNetwork().net("broker-1", kind=ServingNet), Spawner(), RecordingStream()
         leader_streams(net, spawner, partition, followers_serve_reads=serves_reads)
         spawner.spawn(net.serve(FOLLOW_METHOD, "broker-2", stream), "serve")
         await asyncio.sleep(1)
@@ -142,8 +143,8 @@ def test_a_reregistered_broker_sends_its_new_epoch_to_its_leaders(tmp_path: Path
     """Under its old broker epoch it is kept out of every ISR (KIP-903)."""
 
     async def scene() -> None:
-        hub, spawner = Hub(), Spawner()
-        leader, follower = FakeNet(hub, "broker-1"), FakeNet(hub, "broker-2")
+        network, spawner = CalmNetwork(), Spawner()
+        leader, follower = network.net("broker-1"), network.net("broker-2")
         received: asyncio.Queue[int] = asyncio.Queue()
 
         async def serve(peer: str, stream: Stream) -> None:
@@ -181,7 +182,7 @@ def test_an_invariant_violation_ends_the_process_and_not_only_the_stream(tmp_pat
     """Otherwise the network layer would swallow the error, and the follower would reconnect and trigger it again."""
 
     async def scene() -> None:
-        net, spawner = ServingNet(Hub(), "broker-1"), Spawner()
+        net, spawner = CalmNetwork().net("broker-1", kind=ServingNet), Spawner()
 
         def find(key: TopicIdPartition) -> Partition:
             raise AssertionError("a rule is broken")
@@ -212,8 +213,8 @@ class StuckDisk(HostDisk):
 
 def test_a_slow_disk_delays_acks_only_for_topics_that_require_a_sync(tmp_path: Path) -> None:
     async def scene() -> None:
-        hub, spawner = Hub(), Spawner()
-        leader, follower = FakeNet(hub, "broker-1"), FakeNet(hub, "broker-2")
+        network, spawner = CalmNetwork(), Spawner()
+        leader, follower = network.net("broker-1"), network.net("broker-2")
         acknowledged: asyncio.Queue[tuple[int, int]] = asyncio.Queue()
 
         async def serve(peer: str, stream: Stream) -> None:

@@ -9,7 +9,7 @@ import pytest
 from controller.raft.barrier import StorageCorrupt
 from controller.raft.copy import copy_voter
 from controller.raft.settings import RaftSettings
-from tests.fakes.virtual_loop import run
+from tests.fakes.network import run
 from tests.unit.controller.raft.disk import VoterDisk
 from tests.unit.controller.raft.test_quorum import Cluster
 

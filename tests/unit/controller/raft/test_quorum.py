@@ -16,9 +16,9 @@ from controller.raft.settings import RaftSettings
 from controller.raft.transport import METHOD, StreamTransport, pack_frames
 from controller.raft.voter import Connected, Disconnected, IncomingStreamClosed, Received
 from tests.fakes.clocks import LoopClock
-from tests.fakes.virtual_loop import run
+from tests.fakes.network import CalmNetwork, run
 from tests.sim.host import SimRng
-from tests.unit.controller.fakes import FakeNet, Hub
+from tests.sim.net import SimNet
 from tests.unit.controller.raft.disk import VoterDisk
 from tests.unit.controller.raft.rig import Checker, ListMachine
 
@@ -32,15 +32,15 @@ def voter_name(node_id: int) -> str:
 class Process:
     """One voter in a process of its own; its disk survives `kill`."""
 
-    def __init__(self, node_id, voters, hub, disk, address=None, settings=SETTINGS) -> None:
+    def __init__(self, node_id, voters, network, disk, address=None, settings=SETTINGS) -> None:
         self.endpoint = address or voters[node_id]
         self.name = voter_name(node_id)
         self.failures: list[BaseException] = []
         self.roles: list[tuple[int, int | None, bool]] = []
-        self.net = FakeNet(hub, self.name)
+        self.net = network.net(self.name)
         self.machine = ListMachine(node_id, Checker())
         self.spawner = TaskSpawner(lambda _, error: self.failures.append(error))
-        self._hub = hub
+        self._network = network
         self.quorum = PySyncObjQuorum(
             node_id,
             voters,
@@ -61,21 +61,20 @@ class Process:
         await self.quorum.start()
 
     async def kill(self) -> None:
-        self._hub.kill(self.net)
-        await self.spawner.cancel_all()
+        await self._network.kill(self.net, self.spawner)
 
 
 class Cluster:
     def __init__(self, size: int, settings=SETTINGS) -> None:
         self.settings = settings
-        self.hub = Hub()
+        self.network = CalmNetwork()
         self.voters = {node_id: Endpoint("host", 9000 + node_id) for node_id in range(1, size + 1)}
         self.disks = {node_id: VoterDisk() for node_id in self.voters}
         self.processes: dict[int, Process] = {}
 
     async def start(self, *node_ids: int) -> None:
         for node_id in node_ids or self.voters:
-            process = Process(node_id, self.voters, self.hub, self.disks[node_id], settings=self.settings)
+            process = Process(node_id, self.voters, self.network, self.disks[node_id], settings=self.settings)
             self.processes[node_id] = process
             await process.start()
 
@@ -128,7 +127,7 @@ def test_a_stall_of_all_voters_causes_no_election():
         leader = await cluster.leader()
         await asyncio.sleep(1)
         roles = [list(process.roles) for process in cluster.processes.values()]
-        asyncio.get_running_loop()._now += 60
+        asyncio.get_running_loop()._now_s += 60
         await asyncio.sleep(5)
         assert [process.roles for process in cluster.processes.values()] == roles
         await leader.propose(b"a", 1000)
@@ -350,7 +349,7 @@ def test_a_voter_without_a_majority_logs_the_unreachable_voters_and_why(caplog: 
         await asyncio.sleep(10)
         (sentence,) = logged_lines()
         assert "no majority of the controllers for 3 s: 2 of 3 must run and reach each other" in sentence
-        assert "from here 1@host:9001 can be reached, not 2@host:9002 (nobody listens at host:9002), 3@" in sentence
+        assert "from here 1@host:9001 can be reached, not 2@host:9002 (nobody listens on host:9002), 3@" in sentence
         await cluster.start(2)
         leader = await cluster.leader()
         await asyncio.sleep(100)
@@ -424,7 +423,7 @@ def test_unknown_peers_and_malformed_frames_are_disconnected() -> None:
             ("", b""),
             (voter_name(2 if leader.node_id != 2 else 3), b"\x80\x04garbage\xff"),
         ):
-            stream = await FakeNet(cluster.hub, name).open(endpoint, METHOD, 1000)
+            stream = await cluster.network.net(name).open(endpoint, METHOD, 1000)
             try:
                 await stream.send(frame)
             except StreamBroken:
@@ -454,12 +453,12 @@ def test_messages_queued_before_a_reconnect_are_not_sent_on_the_new_connection()
     """The voter learns of a break before anything new is sent, so a gap is never silent."""
 
     async def main() -> None:
-        hub = Hub()
+        network = CalmNetwork()
         voters = {1: Endpoint("host", 9001), 2: Endpoint("host", 9002)}
         spawner = TaskSpawner(lambda _name, _error: None)
         transports = {}
         for node_id, endpoint in voters.items():
-            net = FakeNet(hub, voter_name(node_id))
+            net = network.net(voter_name(node_id))
             transports[node_id] = StreamTransport(
                 node_id=node_id,
                 configured=voters,
@@ -496,7 +495,7 @@ def test_messages_queued_before_a_reconnect_are_not_sent_on_the_new_connection()
 def test_a_returning_voter_is_reached_soon_despite_connection_backoff() -> None:
     """Otherwise a newly bootstrapped quorum would stall if its leader died within the first second."""
 
-    class BackoffNet(FakeNet):
+    class BackoffNet(SimNet):
         """A network that, like gRPC, backs off for 200 ms after a failed connection."""
 
         sulks_until_ms = 0
@@ -511,9 +510,9 @@ def test_a_returning_voter_is_reached_soon_despite_connection_backoff() -> None:
                 raise
 
     async def main() -> None:
-        hub, spawner = Hub(), TaskSpawner(lambda _name, _error: None)
+        network, spawner = CalmNetwork(), TaskSpawner(lambda _name, _error: None)
         voters = {1: Endpoint("host", 9001), 2: Endpoint("host", 9002)}
-        nets = {node_id: BackoffNet(hub, voter_name(node_id)) for node_id in voters}
+        nets = {node_id: network.net(voter_name(node_id), kind=BackoffNet) for node_id in voters}
         first, second = (
             StreamTransport(
                 node_id=node_id,
@@ -552,7 +551,7 @@ async def grown_from_one(cluster):
     for node_id in (2, 3):
         cluster.disks[node_id] = VoterDisk()
         address = Endpoint("host", 9000 + node_id)
-        process = cluster.processes[node_id] = Process(node_id, {}, cluster.hub, cluster.disks[node_id], address)
+        process = cluster.processes[node_id] = Process(node_id, {}, cluster.network, cluster.disks[node_id], address)
         await process.start()
         process.quorum.set_contacts({1: cluster.voters[1]})
         await asyncio.sleep(1)
@@ -628,7 +627,7 @@ def test_a_second_process_with_the_id_of_a_running_voter_is_refused(caplog):
     async def story(cluster):
         await grown_from_one(cluster)
         leader = await cluster.leader()
-        twin = cluster.processes[4] = Process(3, {}, cluster.hub, VoterDisk(), Endpoint("other", 9003))
+        twin = cluster.processes[4] = Process(3, {}, cluster.network, VoterDisk(), Endpoint("other", 9003))
         await twin.start()
         twin.quorum.set_contacts({1: cluster.voters[1]})
         for _ in range(1000):
@@ -647,7 +646,7 @@ def test_a_release_that_ignores_the_stored_voters_is_refused_once_there_are_any(
         term = leader.term
         without_greeting = Frame(messages=[Message(append_entries=AppendEntries(term=99))])
         for _ in range(10):
-            stream = await FakeNet(cluster.hub, voter_name(3)).open(cluster.voters[1], METHOD, 1000)
+            stream = await cluster.network.net(voter_name(3)).open(cluster.voters[1], METHOD, 1000)
             await stream.send(without_greeting.SerializeToString())
             await asyncio.sleep(1)
         assert leader.term == term
@@ -658,10 +657,10 @@ def test_a_release_that_ignores_the_stored_voters_is_refused_once_there_are_any(
 
 def test_a_controller_that_announces_an_unreachable_address_is_known_by_the_one_that_works():
     async def main():
-        hub, reachable = Hub(), Endpoint("host", 9001)
-        first = Process(1, {1: reachable}, hub, VoterDisk(), Endpoint("127.0.0.1", 9001))
+        network, reachable = CalmNetwork(), Endpoint("host", 9001)
+        first = Process(1, {1: reachable}, network, VoterDisk(), Endpoint("127.0.0.1", 9001))
         first.endpoint = reachable
-        second = Process(2, {}, hub, VoterDisk(), Endpoint("host", 9002))
+        second = Process(2, {}, network, VoterDisk(), Endpoint("host", 9002))
         for process in (first, second):
             await process.start()
         second.quorum.set_contacts({1: reachable})
@@ -674,11 +673,14 @@ def test_a_controller_that_announces_an_unreachable_address_is_known_by_the_one_
     run(main)
 
 
-def test_a_controller_at_the_address_of_a_former_voter_is_not_taken_for_it():
+def test_a_controller_at_the_address_of_a_former_voter_is_not_taken_for_it(monkeypatch):
+    """The quorum checks this itself, since the network of a release before 0.9.0 does not name the receiver."""
+    monkeypatch.setattr("tests.sim.net.mismatch", lambda *_names: None)
+
     async def story(cluster):
         await grown_from_one(cluster)
         await cluster.kill(3)
-        process = cluster.processes[4] = Process(4, {}, cluster.hub, VoterDisk(), Endpoint("host", 9003))
+        process = cluster.processes[4] = Process(4, {}, cluster.network, VoterDisk(), Endpoint("host", 9003))
         await process.start()
         process.quorum.set_contacts({1: cluster.voters[1]})
         await asyncio.sleep(3)

@@ -7,8 +7,7 @@ import pytest
 from cluster.ids import Endpoint
 from cluster.seams import StreamBroken, Unavailable
 from testkit.local.network_faults import PartitionableNet
-from tests.fakes.virtual_loop import run
-from tests.unit.controller.fakes import FakeNet, Hub
+from tests.fakes.network import CalmNetwork, run
 
 OWN_CONTROLLER, OWN_BROKER, OTHER = (Endpoint("127.0.0.1", port) for port in (1, 2, 3))
 
@@ -18,13 +17,13 @@ class Nodes:
 
     def __init__(self):
         self.cut = False
-        hub = Hub()
-        self.controller, self.broker = (self.own(hub, name) for name in ("controller-1", "broker-1"))
-        self.other = FakeNet(hub, "broker-2")
+        network = CalmNetwork()
+        self.controller, self.broker = (self.own(network, name) for name in ("controller-1", "broker-1"))
+        self.other = network.net("broker-2")
 
-    def own(self, hub, name):
+    def own(self, network, name):
         roles = frozenset({"controller-1", "broker-1"})
-        return PartitionableNet(FakeNet(hub, name), lambda: self.cut, OWN_CONTROLLER, roles)
+        return PartitionableNet(network.net(name), lambda: self.cut, OWN_CONTROLLER, roles)
 
     async def start(self):
         async def echo(peer, request):
