@@ -160,5 +160,5 @@ PIECES = (
     Piece("new-outages", ALL, "make new-outages JOBS=2"),
     Piece("sanitize", ALL, "make sanitize FUZZ=1"),
     Piece("fuzz", ALL, "make fuzz FOR=20"),
-    Piece("soak", ALL, "make soak MINUTES=25"),
+    Piece("soak", ALL, "make soak MINUTES=22"),
 )

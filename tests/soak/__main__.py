@@ -33,6 +33,9 @@ def soak(directory, minutes, settings):
         cluster = replace(cluster, local=load(directory))
         with closing(Rounds(cluster, re.search(r"console: (\S+)", output)[1])) as rounds:
             rounds.run(0)
+            print("filling the controllers' history of metadata ...", flush=True)
+            rounds.fill_metadata_log()
+            print(f"running rounds for {minutes:g} minutes ...", flush=True)
             figures, samples, end_s = Figures(cluster.local), [], time.monotonic() + 60 * minutes
             while (started_s := time.monotonic()) < end_s:
                 rounds.run(len(samples) + 1)

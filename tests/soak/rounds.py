@@ -3,6 +3,7 @@
 import json
 import socket
 import time
+from contextlib import contextmanager
 from urllib.request import ProxyHandler, Request, build_opener
 
 from blumfeld import (
@@ -19,6 +20,7 @@ from blumfeld import (
     TopicPartition,
 )
 from blumfeld.sync import Admin, Consumer, Producer, ShareConsumer
+from controller.metadata_log import ENTRIES_MAX
 from testkit.local.cluster import HOST
 
 #: A topic that lasts for the whole run.
@@ -27,6 +29,8 @@ LASTING = "lasting"
 _MOVED = (LASTING, "__consumer_offsets", "__transaction_state", "__share_group_state")
 _PARTITIONS = 3
 _RECORDS = 30
+#: Two entries for each of a topic, a user, an ACL, a quota and a change of leaders.
+_ENTRIES_PER_ROUND = 10
 _CONNECTIONS_PER_NODE = 20
 _TIMEOUT_S = 60
 _OPENER = build_opener(ProxyHandler({}))
@@ -85,21 +89,32 @@ class Rounds:
     def close(self):
         self._admin.close()
 
+    def fill_metadata_log(self):
+        """Make the rounds' changes of metadata until the controllers drop old ones. Rounds alone would take an hour."""
+        for number in range(ENTRIES_MAX // _ENTRIES_PER_ROUND):
+            with self._topic(name := f"fill-{number}"), self._user(name):
+                self._change_leaders(number % _PARTITIONS)
+
     def run(self, number):
-        name = f"soak-{number}"
+        with self._topic(name := f"soak-{number}"):
+            self._connect()
+            self._produce(name)
+            self._consume(name)
+            with self._user(name):
+                self._log_in(name)
+            self._register_schema(name, number)
+            self._use_rest_proxy(name)
+            for path in ("overview", "topics", "groups", f"topic?name={name}", f"group?name={name}-classic"):
+                http("GET", f"{self._console_url}api/{path}")
+            _check(self._admin.delete_groups([f"{name}-share"]))
+        self._change_leaders(number % _PARTITIONS)
+
+    @contextmanager
+    def _topic(self, name):
         tiered = {"remote.storage.enable": "true", "segment.ms": "100"}
         self._admin.create_topic(NewTopic(name=name, partitions=_PARTITIONS, replication_factor=3, configs=tiered))
-        self._connect()
-        self._produce(name)
-        self._consume(name)
-        self._log_in(name)
-        self._register_schema(name, number)
-        self._use_rest_proxy(name)
-        for path in ("overview", "topics", "groups", f"topic?name={name}", f"group?name={name}-classic"):
-            http("GET", f"{self._console_url}api/{path}")
-        _check(self._admin.delete_groups([f"{name}-share"]))
+        yield
         _check(self._admin.delete_topics([name]))
-        self._change_leaders(number % _PARTITIONS)
 
     def _connect(self):
         for port in self._cluster.ports("PLAINTEXT") * _CONNECTIONS_PER_NODE:
@@ -140,7 +155,8 @@ class Rounds:
                 with job:
                     pass
 
-    def _log_in(self, name):
+    @contextmanager
+    def _user(self, name):
         admin, credential = self._admin, NewScramCredential(user=name, password=name)
         writing = Acl(
             principal=f"User:{name}",
@@ -154,6 +170,12 @@ class Rounds:
         _check(admin.alter_user_scram_credentials([credential]))
         _check(admin.create_acls([writing]))
         admin.alter_client_quotas({"user": name}, {"producer_byte_rate": 1_000_000})
+        yield
+        admin.alter_client_quotas({"user": name}, {"producer_byte_rate": None})
+        _check(admin.delete_acls([AclFilter(principal=f"User:{name}")]))
+        _check(admin.alter_user_scram_credentials(deleted=[(name, credential.mechanism)]))
+
+    def _log_in(self, name):
         login = {
             "bootstrap.servers": self._cluster.servers("USERS"),
             "security.protocol": "SASL_PLAINTEXT",
@@ -163,9 +185,6 @@ class Rounds:
         }
         with Producer(login) as producer:
             producer.send(name, b"from a user").result()
-        admin.alter_client_quotas({"user": name}, {"producer_byte_rate": None})
-        _check(admin.delete_acls([AclFilter(principal=f"User:{name}")]))
-        _check(admin.alter_user_scram_credentials(deleted=[(name, credential.mechanism)]))
 
     def _register_schema(self, name, number):
         subject = f"{self._cluster.local.schema_registry_url}/subjects/{name}-value"
