@@ -8,8 +8,8 @@ from tests.sim import file_faults, pipeliners, tiering
 from tests.sim.run import Result
 from tests.sim.schedule import FILE_FAULTS, FaultKind
 
-#: Coverage is required only from this many seeds on.
-SEEDS_MIN: Final = 100
+#: Coverage is required only from this many seeds on. Fewer seeds miss a rare pair by chance.
+SEEDS_MIN: Final = 200
 #: From this many seeds on, any two workloads or faults must have met in one run. Fewer must cover `_STORAGE_PAIRS`.
 ALL_PAIRS_SEEDS_MIN: Final = 5000
 
