@@ -1,6 +1,7 @@
 """Only a leader moves the log start offset, a requested deletion holds, and odd timestamps hold no records."""
 
 import asyncio
+import logging
 from contextlib import suppress
 
 import pytest
@@ -68,6 +69,25 @@ async def test_a_replica_gets_the_records_back_from_a_start_inside_a_batch(lab):
     assert (starts(lab), lab.replica(follower).log.damage()) == ([1, 1, 1], [])
     await lab.make_leader(follower)
     assert await lab.read() == values(range(1, 30))
+
+
+def test_a_leader_that_is_replaced_just_after_its_retention_logs_no_damage(caplog):
+    async def story(lab):
+        logging.disable(logging.NOTSET)
+        await lab.create(**LOCAL)
+        await lab.write(range(30))
+        former = lab.state().leader
+        log = lab.replica().log
+        # No follower learns of this deletion.
+        delete.before(log, 20, reasons.Requested())
+        log.delete_segments_below_start()
+        await lab.make_leader(lab.state().replicas[1])
+        await asyncio.sleep(3)
+        assert (starts(lab), lab.replica(former).log.damage()) == ([0, 0, 0], [])
+
+    TieredCluster({"log.retention.check.interval.ms": "300000"}).run(story)
+    assert [each.message for each in caplog.records if each.levelname == "ERROR"] == []
+    assert "the leader still has them" in caplog.text
 
 
 async def leave_alone(lab, *, restarts):

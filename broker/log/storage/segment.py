@@ -84,6 +84,8 @@ class Segment:
         #: The damage that has been found and not repaired yet, sorted by position. It includes `holes`.
         self.damage: list[Damage] = list(entry.holes)
         self.holes = entry.holes
+        #: Whether the file is missing because this replica has deleted records that its leader still has. Not stored.
+        self.was_deleted_early = False
         self.indexes = SegmentIndexes(files, self.index_paths(), entry, interval_bytes)
         self.txn_index = TxnIndex(files, self.path(names.TXN_INDEX_SUFFIX), entry.txn_index)
         self.gap_index = GapIndex(files, self.path(names.GAP_INDEX_SUFFIX), entry.gap_index or EMPTY)

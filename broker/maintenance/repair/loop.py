@@ -182,6 +182,16 @@ class LogRepair:
             self._has_suspects.set()
         new = [each for each in partition_log.damage() if each[1] not in case.logged]
         case.logged.update(damage for _, damage in new)
+        self._log_damage(partition_log, new)
+
+    def _log_damage(self, partition_log: PartitionLog, new: list[tuple[Segment, Damage]]) -> None:
+        if deleted := [damage for segment, damage in new if segment.was_deleted_early]:
+            log.warning(
+                "%s: this replica has deleted %s, and copies them back because the leader still has them",
+                partition_log.partition,
+                offsets_text(deleted[0].first_offset, deleted[-1].next_offset),
+            )
+        new = [(segment, damage) for segment, damage in new if not segment.was_deleted_early]
         for segment, damage in new[:_LOGGED_MAX]:
             log.error("%s: %s", partition_log.partition, self._describe(segment, damage))
         if len(new) > _LOGGED_MAX:
