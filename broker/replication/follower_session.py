@@ -64,7 +64,7 @@ class FollowerSession:
     `follow` after a delay. With `is_disk_full`, batches that may not use the reserve are reported in that way too, and
     only the leader's offsets are applied, so that deleted records are still removed. `on_damage` is called if damage in
     the local log prevents a truncation. If `hold(handle, size, end_offset)` returns True for an append, the caller
-    acknowledges it later with `acknowledge`.
+    acknowledges it later with `acknowledge`. `on_unsynced_join` reports a replica that no longer waits for its sync.
     """
 
     def __init__(
@@ -81,7 +81,9 @@ class FollowerSession:
         hold: Callable[[int, int, int], bool] = lambda _handle, _size, _end_offset: False,
         is_disk_full: bool = False,
         call_later_ms: Callable[[int, Callable[[], None]], object] = lambda _delay_ms, _callback: None,
+        on_unsynced_join: Callable[[Partition], None] = lambda _partition: None,
     ) -> None:
+        self._on_unsynced_join = on_unsynced_join
         self._call_later_ms = call_later_ms
         self._hold = hold
         self._on_damage = on_damage
@@ -256,6 +258,7 @@ class FollowerSession:
 
     def _on_slow_sync(self, wait: _SyncWait) -> None:
         if self._sync_waits.get(wait.partition.key) is wait and not wait.partition.is_awaited_by_move:
+            self._on_unsynced_join(wait.partition)
             self._end_sync_wait(wait.partition)
 
     def _end_sync_wait(self, partition: Partition) -> None:

@@ -5,6 +5,7 @@ from the number BLUMFELD_FIRST_OUTAGE on.
 """
 
 import asyncio
+import logging
 import math
 import os
 import random
@@ -211,6 +212,28 @@ def test_a_power_cut_after_a_move_loses_no_record_that_its_target_had_missed(abs
         assert replica().high_watermark == 20
 
     Site(seed=2).run(story)
+
+
+@pytest.mark.parametrize(("sync_s", "warnings"), [(0, 0), (4, 1)])
+def test_replicas_that_rejoin_the_isr_before_their_sync_cause_one_warning(sync_s, warnings, caplog):
+    async def story(site):
+        logging.disable(logging.NOTSET)
+        topic = NewTopic(name="t", assignments=[(1, 2)] * 3, configs={"min.insync.replicas": "1"})
+        await site.admin.create_topic(topic)
+        await asyncio.sleep(1)
+        links = site.cut_off(2)
+        await site.until(lambda: site.image.brokers[2].fenced)
+        await asyncio.sleep(3)
+        async with site.client(Producer) as producer:
+            for partition in range(3):
+                await producer.send_and_wait("t", b"missed", partition=partition)
+        site.world.machines[2].media["broker"].health.delay_s = sync_s
+        for link in links:
+            site.world.network.heal(*link)
+        await site.until(lambda: all(2 in each.isr for each in site.image.topic("t").partitions))
+
+    Site(seed=2).run(story)
+    assert caplog.text.count("may join the ISR before") == warnings
 
 
 def test_a_power_cut_during_a_compaction_leaves_each_key_that_was_on_a_disk(monkeypatch):
