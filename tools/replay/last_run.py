@@ -48,7 +48,7 @@ async def is_first_run(admin: BackupAdmin, transactional_id: str) -> bool:
 async def find_lost_runs(admin: BackupAdmin, transactional_ids: Collection[str]) -> dict[str, int | None]:
     """Return the ids whose last transaction the ledger lacks, each with its start. Raises BackupError and KafkaError.
 
-    The start is None if the loss is not certain: an aborted transaction may have been compacted, or denied its write.
+    The start is None if the loss is not certain: an uncommitted transaction may be compacted, or without a write.
     """
     began_ms, runs = {}, {}
     for name, last in (await admin.describe_transactions(transactional_ids)).items():
@@ -61,14 +61,17 @@ async def find_lost_runs(admin: BackupAdmin, transactional_ids: Collection[str])
             raise ledger
         return dict(began_ms)
     # Compaction keeps the last committed transaction, which has the newest entries of the topic.
-    reached_epochs = {}
+    reached_epochs, writers = {}, set()
     async for _, header, _ in RecordReader(admin, LEDGER_PARTITION, ledger.topic_id).batches():
         # The commit of a batch raises the epoch by at most one (KIP-890).
         reached_epochs[header.producer_id] = header.producer_epoch + (not header.is_control)
+        # The marker of a killed run also reaches a ledger that was created again.
+        if not header.is_control:
+            writers.add(header.producer_id)
     lost: dict[str, int | None] = {}
     for name, last in runs.items():
         if last.state == "CompleteCommit" and reached_epochs.get(last.producer_id, -1) < last.producer_epoch:
             lost[name] = began_ms[name]
-        elif last.state == "CompleteAbort" and last.producer_id not in reached_epochs:
+        elif last.producer_id not in writers:
             lost[name] = None
     return lost

@@ -470,15 +470,32 @@ def test_the_check_of_replays_does_not_wait_for_a_ledger_without_a_leader(tmp_pa
     assert asyncio.run(describe_lost_runs(source)) is None
 
 
-@pytest.mark.parametrize(("state", "verdict"), [("CompleteCommit", "is missing or"), ("CompleteAbort", "may be")])
-def test_a_ledger_is_not_called_incomplete_for_a_replay_whose_write_may_have_been_denied(
-    tmp_path, monkeypatch, state, verdict
-):
-    source, name = Rig(tmp_path, batch_at(0, "a")), "blumfeld-replay.dlq"
+def lost_runs_of(source, state, monkeypatch):
+    """The source's partition is the ledger, and the last replay of `dlq` had the producer id 7."""
+    name = "blumfeld-replay.dlq"
     source.transactional_ids = [name]
     monkeypatch.setattr("tools.replay.last_run.LEDGER_PARTITION", KEY)
     ledger = TopicMetadata(REPLAY_LEDGER, source.topic_id, False, {0: PartitionMetadata(0, 1, 0)})
     source.describe_topics = AsyncMock(return_value={REPLAY_LEDGER: ledger})
     last = SimpleNamespace(state=state, start_time=1, producer_id=7, producer_epoch=1)
     source.describe_transactions = AsyncMock(return_value={name: last})
-    assert f"{REPLAY_LEDGER} {verdict} incomplete" in asyncio.run(describe_lost_runs(source))
+    return asyncio.run(describe_lost_runs(source))
+
+
+@pytest.mark.parametrize(("state", "verdict"), [("CompleteCommit", "is missing or"), ("CompleteAbort", "may be")])
+def test_a_ledger_is_not_called_incomplete_for_a_replay_whose_write_may_have_been_denied(
+    tmp_path, monkeypatch, state, verdict
+):
+    assert f"{REPLAY_LEDGER} {verdict} incomplete" in lost_runs_of(Rig(tmp_path, batch_at(0, "a")), state, monkeypatch)
+
+
+@pytest.mark.parametrize("state", ["Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteAbort"])
+@pytest.mark.parametrize("kept", ["nothing", "a marker", "an entry"])
+def test_a_ledger_without_an_entry_of_an_unfinished_replay_is_named(tmp_path, monkeypatch, state, kept):
+    """The coordinator writes the marker of a killed run also into a ledger that was created again."""
+    producer = {"producer_id": 7, "producer_epoch": 1}
+    marker = build_end_txn_marker(EndTxnMarker(ControlType.ABORT, 9), timestamp=1, **producer)
+    stamp(marker, 0, 0)
+    entry = batch_at(0, "a", base_sequence=0, transactional=True, **producer)
+    batch = {"nothing": batch_at(0, "a"), "a marker": bytes(marker), "an entry": entry}[kept]
+    assert (lost_runs_of(Rig(tmp_path, batch), state, monkeypatch) is None) == (kept == "an entry")
