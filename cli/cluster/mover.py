@@ -231,13 +231,14 @@ class Mover:
         throttled = [resource for resource, listed in lists.items() if not _lists_any(resource.name, listed, moving)]
         for resource in throttled:
             await self._configure_topic(resource.name, [config_change(name, None) for name in _THROTTLED_REPLICAS])
-        if throttled and not self._total:
+        if throttled:
             echo(f"removed the replication throttles of {count(len(throttled), 'topic')}", err=True)
         if needed := len(lists) - len(throttled):
             topics = count(needed, "topic")
             echo(f"other moves use the replication throttles of {topics} -> run the command again after them", err=True)
         elif throttled or self._total:
             await self._set_rates(0)
+            echo("removed any replication throttles of the brokers", err=True)
 
 
 def _raise_unless_deleted(error: KafkaError) -> None:

@@ -74,7 +74,9 @@ def test_an_outdated_plan_does_not_bring_back_a_replica_that_has_moved_away(lab)
 
 def test_the_throttles_are_removed_while_a_move_runs_that_does_not_use_them(lab):
     lab.cluster.create_topic("grown", replicas=1)
-    assert lab.add_replica("grown", lambda: lab.start_endless_move("other"))[0] == 0
+    exit_code, errors = lab.add_replica("grown", lambda: lab.start_endless_move("other"))
+    assert exit_code == 0
+    assert "removed the replication throttles of 1 topic\nremoved any replication throttles of the brokers" in errors
     assert "throttled" not in lab.run("topic", "describe").stdout + lab.run("cluster", "config").stdout
     lab.run("topic", "delete", "other")
 
