@@ -8,7 +8,7 @@ import pytest
 
 from cluster.host.spawner import TaskSpawner
 from cluster.ids import Endpoint
-from cluster.rpc.raft_pb2 import AppendEntries, Entry, Frame, Message, TimeoutNow
+from cluster.rpc.raft_pb2 import AppendEntries, Entry, Frame, Greeting, Message, TimeoutNow
 from cluster.seams import NotLeader, Quorum, Stream, StreamBroken, Unavailable, UnknownOutcome
 from controller.raft.barrier import StorageCorrupt
 from controller.raft.quorum import PySyncObjQuorum
@@ -688,6 +688,18 @@ def test_a_controller_at_the_address_of_a_former_voter_is_not_taken_for_it(monke
         assert states[3].silent_ms is None
         assert states[4].behind_ms < 2 * SETTINGS.idle_period_ms
         assert not process.quorum.is_joining
+
+    scenario(1, story)
+
+
+@pytest.mark.parametrize(("receiver_id", "is_accepted"), [(1, True), (2, False)])
+def test_a_voter_accepts_only_a_stream_whose_greeting_names_it(receiver_id, is_accepted):
+    async def story(cluster):
+        leader = await cluster.leader()
+        stream = await cluster.network.net(voter_name(3)).open(cluster.voters[1], METHOD, 1000)
+        await stream.send(Frame(greeting=Greeting(receiver_id=receiver_id, host="host", port=9003)).SerializeToString())
+        await asyncio.sleep(0.1)
+        assert (leader._transport.announced_address(3) is not None) == is_accepted
 
     scenario(1, story)
 
