@@ -33,7 +33,7 @@ unexport PYTHONDONTWRITEBYTECODE
 .PHONY: help demo check test gate test-all entered test-long console package compiled test-compiled fuzz sanitize sim new-seeds new-outages mutants soak e2e chaos chaos-smoke interop same-faults compose chart release manifest helm bench bench-counts bench-smoke bench-tiered profile proto docs site coverage lock format clean
 
 help:            ## list the targets
-	@grep -hE '^[a-z0-9-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## /\1\t/' | expand -t 16
+	@grep -hE '^[a-z0-9-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## /\1\t/' | expand -t 18
 
 BUILD_INPUTS := pyproject.toml setup.py $(wildcard cluster/*.h cluster/*/*.[ch])
 
@@ -248,6 +248,18 @@ bench-tiered: $(VENV)/development $(MEASURED)/ready ## tiered storage; PICK='wri
 	@tests/interop/install.sh
 	@$(MEASURED)/bin/pip install --quiet --disable-pip-version-check obstore
 	@PYTHONPATH=. $(MEASURE) bench/tiered.py $(or $(PICK),write replay distant recover age)
+
+# Several of these measure code that they import, so all run the tuned build in $(VENV).
+BENCH_SCRIPTS := bench-brokers bench-clients bench-faults bench-rest-proxy bench-scale bench-search
+.PHONY: $(BENCH_SCRIPTS)
+bench-brokers:                 ## one broker on a machine beside two
+bench-clients:                 ## the Python client beside three others; OPTIONS=--help
+bench-faults:                  ## the pause of writes after each fault, beside Apache Kafka; OPTIONS=--help
+bench-rest-proxy:              ## writes through the REST proxy; OPTIONS=seconds
+bench-scale:                   ## the capacity of a node, a cluster and a controller; OPTIONS=--help
+bench-search:                  ## the filters of `blumfeld consume` and of the console; OPTIONS=records
+$(BENCH_SCRIPTS): bench-%: $(VENV)/development
+	@$(BIN)/python bench/$(subst -,_,$*).py $(OPTIONS)
 
 profile: $(VENV)/development $(COMPILED_BUILD)/ready ## CPU profile of the compiled build (needs perf and root); PICK=app-2
 	@BENCH_COMMAND=$(abspath $(COMPILED_BUILD))/bin/blumfeld $(BIN)/python bench/profiles.py $(if $(PICK),--pick $(PICK))

@@ -52,6 +52,8 @@ ROUNDS, _START_ROUNDS = 5, 3
 SUSTAINED_S = 60
 #: The duration of a run that warms up Apache Kafka. It is longer than a normal one, to spend less time between runs.
 _WARM_UP_RUN_S = 10
+#: The first workload of a JVM may warm up this many times as long, because it also compiles the code that all share.
+_FIRST_WARM_UP_FACTOR = 4
 _ATTEMPTS = 2
 _SUSTAINED = tuple(workload.name for workload in sustained.WORKLOADS)
 #: With the defaults, retention would not run once in a minute, and each run would wait a minute for removals.
@@ -92,7 +94,8 @@ class Session:
             if THEIRS in self._options.clusters:
                 openers[THEIRS] = partial(nullcontext, stack.enter_context(servers(Kafka)))
             for workload in workloads:
-                self._record(workload.name, partial(self._rounds, workload, openers))
+                limit_s = self._options.warm_up * (_FIRST_WARM_UP_FACTOR if workload is workloads[0] else 1)
+                self._record(workload.name, partial(self._rounds, workload, openers, limit_s))
 
     def _new_cluster_rounds(
         self, workload: str, run: Callable[[Opener], Figures], rounds: int
@@ -102,7 +105,7 @@ class Session:
             runs[name].append(_run_and_report(_title(workload, name), partial(run, OPENERS[name])))
         return runs
 
-    def _rounds(self, workload: Workload, openers: dict[str, Opener]) -> dict[str, list[Figures]]:
+    def _rounds(self, workload: Workload, openers: dict[str, Opener], limit_s: int) -> dict[str, list[Figures]]:
         options, is_sustained = self._options, workload.name in _SUSTAINED
         short_s = QUICK_S if options.quick else FULL_S
         with ExitStack() as stack:
@@ -123,7 +126,7 @@ class Session:
                 return run(name, options.duration) if is_sustained else least_disturbed(partial(run, name, short_s))
 
             rounds = options.rounds or (1 if is_sustained else ROUNDS)
-            return warm_up.warm_rounds(options.clusters, warm, measure, rounds, options.warm_up)
+            return warm_up.warm_rounds(options.clusters, warm, measure, rounds, limit_s)
 
     def _record(self, workload: str, measure: Callable[[], dict[str, list[Figures]]]) -> None:
         """Measure a workload on all clusters, and save the results. A failure is reported, and ends nothing."""
@@ -200,7 +203,7 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
     parser.add_argument("--pick", default="", help="beginnings of the workloads' names, with commas; or main")
     parser.add_argument("--rounds", type=int, help=f"how many count ({ROUNDS}; start {_START_ROUNDS}; long ones 1)")
     parser.add_argument("--duration", type=int, default=SUSTAINED_S, help="seconds of a sustained run (%(default)s)")
-    parser.add_argument("--warm-up", type=int, help=f"the limit of each warm-up in seconds ({warm_up.LIMIT_S})")
+    parser.add_argument("--warm-up", type=int, help=f"seconds for each warm-up after the first ({warm_up.LIMIT_S})")
     parser.add_argument("--quick", action="store_true", help="one short round, by default of the ordinary ones")
     parser.add_argument("--only", choices=("blumfeld", "kafka"), help="one of the clusters")
     parser.add_argument("--add", action="store_true", help="keep the last results; by default, measure the rest")
