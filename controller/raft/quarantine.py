@@ -27,7 +27,7 @@ def set_aside(disk: Disk, directory: str) -> str:
 
 
 def finish_replacement(disk: Disk, directory: str) -> None:
-    """Move the replacement into place if `directory` has been set aside."""
+    """Move the replacement into place if `directory` has been renamed."""
     if not disk.exists(directory) and disk.exists(replacement_of(directory)):
         disk.rename(replacement_of(directory), directory)
         disk.fsync_dir(directory.rpartition("/")[0])
