@@ -86,7 +86,8 @@ _PREVIEW = {
     **dict.fromkeys(("backup", "restore", "store", "mirror", "salvage", "replay"), "this command"),
     **dict.fromkeys(("registry", "schema", "rest-proxy", "console"), "this command"),
     "run": "--chaos",
-    "consume": "searching",
+    "produce": "encoding with a schema",
+    "consume": "searching or decoding with a schema",
     "group redrive": "this command",
 }
 

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: blumfeld
-description: A replicated event log that speaks the Kafka protocol
+description: A replicated event log that speaks the Kafka protocol. This chart is a preview.
 type: application
 version: 0.10.0
 appVersion: 0.10.0
