@@ -7,7 +7,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.topic_names import REPLAY_LEDGER
 from tools.backup.calls import BackupAdmin
 from tools.backup.manifest import BackupError
-from tools.backup.records import RecordReader
+from tools.backup.records import CommittedRecords, RecordReader
 from tools.backup.replay_copy import LEDGER_PARTITION
 from tools.backup.restore import some_of
 
@@ -48,7 +48,7 @@ async def is_first_run(admin: BackupAdmin, transactional_id: str) -> bool:
 async def find_lost_runs(admin: BackupAdmin, transactional_ids: Collection[str]) -> dict[str, int | None]:
     """Return the ids whose last transaction the ledger lacks, each with its start. Raises BackupError and KafkaError.
 
-    The start is None if the loss is not certain: an uncommitted transaction may be compacted, or without a write.
+    The start is None if the loss is not certain: the runs of that id may never have committed a transaction.
     """
     began_ms, runs = {}, {}
     for name, last in (await admin.describe_transactions(transactional_ids)).items():
@@ -61,17 +61,17 @@ async def find_lost_runs(admin: BackupAdmin, transactional_ids: Collection[str])
             raise ledger
         return dict(began_ms)
     # Compaction keeps the last committed transaction, which has the newest entries of the topic.
-    reached_epochs, writers = {}, set()
-    async for _, header, _ in RecordReader(admin, LEDGER_PARTITION, ledger.topic_id).batches():
+    reached_epochs, committers, committed = {}, set(), CommittedRecords()
+    async for batches, header, position in RecordReader(admin, LEDGER_PARTITION, ledger.topic_id).batches():
         # The commit of a batch raises the epoch by at most one (KIP-890).
         reached_epochs[header.producer_id] = header.producer_epoch + (not header.is_control)
-        # The marker of a killed run also reaches a ledger that was created again.
-        if not header.is_control:
-            writers.add(header.producer_id)
+        # A killed run leaves its marker, or aborted records, also in a ledger that was created again.
+        if committed.add(batches, header, position):
+            committers.add(header.producer_id)
     lost: dict[str, int | None] = {}
     for name, last in runs.items():
         if last.state == "CompleteCommit" and reached_epochs.get(last.producer_id, -1) < last.producer_epoch:
             lost[name] = began_ms[name]
-        elif last.producer_id not in writers:
+        elif last.state != "CompleteCommit" and last.producer_id not in committers:
             lost[name] = None
     return lost

@@ -490,12 +490,14 @@ def test_a_ledger_is_not_called_incomplete_for_a_replay_whose_write_may_have_bee
 
 
 @pytest.mark.parametrize("state", ["Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteAbort"])
-@pytest.mark.parametrize("kept", ["nothing", "a marker", "an entry"])
-def test_a_ledger_without_an_entry_of_an_unfinished_replay_is_named(tmp_path, monkeypatch, state, kept):
-    """The coordinator writes the marker of a killed run also into a ledger that was created again."""
+@pytest.mark.parametrize("has_entry", [False, True])
+@pytest.mark.parametrize("end", [None, ControlType.ABORT, ControlType.COMMIT])
+def test_only_a_committed_entry_shows_that_the_ledger_has_a_replay(tmp_path, monkeypatch, state, has_entry, end):
     producer = {"producer_id": 7, "producer_epoch": 1}
-    marker = build_end_txn_marker(EndTxnMarker(ControlType.ABORT, 9), timestamp=1, **producer)
-    stamp(marker, 0, 0)
-    entry = batch_at(0, "a", base_sequence=0, transactional=True, **producer)
-    batch = {"nothing": batch_at(0, "a"), "a marker": bytes(marker), "an entry": entry}[kept]
-    assert (lost_runs_of(Rig(tmp_path, batch), state, monkeypatch) is None) == (kept == "an entry")
+    batches = [batch_at(0, "a", base_sequence=0, transactional=True, **producer) if has_entry else batch_at(0, "a")]
+    if end is not None:
+        marker = build_end_txn_marker(EndTxnMarker(end, 9), timestamp=1, **producer)
+        stamp(marker, 1, 0)
+        batches.append(bytes(marker))
+    warning = lost_runs_of(Rig(tmp_path, *batches), state, monkeypatch)
+    assert (warning is None) == (has_entry and end is ControlType.COMMIT)
