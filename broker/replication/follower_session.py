@@ -258,7 +258,8 @@ class FollowerSession:
 
     def _on_slow_sync(self, wait: _SyncWait) -> None:
         if self._sync_waits.get(wait.partition.key) is wait and not wait.partition.is_awaited_by_move:
-            self._on_unsynced_join(wait.partition)
+            if wait.partition.has_unsynced_missed_records:
+                self._on_unsynced_join(wait.partition)
             self._end_sync_wait(wait.partition)
 
     def _end_sync_wait(self, partition: Partition) -> None:
