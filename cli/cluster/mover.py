@@ -238,7 +238,7 @@ class Mover:
             echo(f"other moves use the replication throttles of {topics} -> run the command again after them", err=True)
         elif throttled or self._total:
             await self._set_rates(0)
-            echo("removed any replication throttles of the brokers", err=True)
+            echo("removed any throttled rates that were set for a running broker", err=True)
 
 
 def _raise_unless_deleted(error: KafkaError) -> None:

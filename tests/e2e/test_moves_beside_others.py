@@ -76,7 +76,7 @@ def test_the_throttles_are_removed_while_a_move_runs_that_does_not_use_them(lab)
     lab.cluster.create_topic("grown", replicas=1)
     exit_code, errors = lab.add_replica("grown", lambda: lab.start_endless_move("other"))
     assert exit_code == 0
-    assert "removed the replication throttles of 1 topic\nremoved any replication throttles of the brokers" in errors
+    assert "removed the replication throttles of 1 topic\nremoved any throttled rates" in errors
     assert "throttled" not in lab.run("topic", "describe").stdout + lab.run("cluster", "config").stdout
     lab.run("topic", "delete", "other")
 
