@@ -1000,6 +1000,8 @@ def _failure(mutant_number: int, seed: int | None) -> tuple[str, str] | None:
 
 
 def _failed_case(test: str) -> tuple[str, str] | None:
+    # Some tests read the log.
+    logging.disable(logging.NOTSET)
     failures = _Failures()
     with redirect_stdout(io.StringIO()):
         has_failed = pytest.main(["-x", "--assert=plain", test], plugins=[failures]) == pytest.ExitCode.TESTS_FAILED
