@@ -9,7 +9,8 @@ from broker.api.discovery.redirects import Redirects
 from broker.assembly.maintenance import MaintenanceParts
 from broker.assembly.process import BrokerProcess, Tasks
 from broker.assembly.replication import ReplicationParts
-from broker.maintenance.notices import find_notices
+from broker.maintenance.login_notices import LoginNotices
+from broker.maintenance.notices import Notice, find_notices
 from broker.maintenance.repair.loop import LogRepair
 from broker.maintenance.setup_notices import SetupNotices
 from broker.metrics.offset_reports import OffsetReports
@@ -18,6 +19,7 @@ from broker.replication.isolation import Isolation
 from broker.requests.registry import ApiTable
 from broker.tiering.service import Tiering
 from cluster.net.identity import CertificateExpiry
+from cluster.tasks.steps import Steps
 
 
 class ServiceParts:
@@ -62,7 +64,8 @@ class ServiceParts:
             heartbeat_overdue_ms=link.heartbeat_overdue_ms,
             clock=clock,
         )
-        self._setup = setup = SetupNotices(config.node_id, config.properties)
+        self._setup = SetupNotices(config.node_id, config.properties)
+        self._logins = LoginNotices(config, clock)
         self.apis = build_apis(
             broker_id=config.node_id,
             replicas=replicas,
@@ -88,17 +91,24 @@ class ServiceParts:
             tiering=self.tiering,
             store_wait_ms=lambda: process.live.integer("remote.fetch.max.wait.ms"),
             host_clock=clock.host,
-            notices=lambda: find_notices(
-                replicas, witnesses, peers, process.live, setup, has_no_inodes=maintenance.logs.has_no_inodes
-            ),
+            notices=lambda: self._notices(process, maintenance),
         )
 
     def tasks(self) -> Tasks:
         polling, link = self._replication.polling, self._replication.link
         yield "periodic-views", polling.run_periodic_rounds(self._warnings)
         yield "controller-silence", polling.watch_controllers(link.heartbeat_overdue_ms, self._redirects.check)
+        if self._logins.compares_users:
+            yield "stored-users", self._logins.run(link)
         if self.tiering is not None:
             yield from self.tiering.tasks()
+
+    def _notices(self, process: BrokerProcess, maintenance: MaintenanceParts) -> Steps[list[Notice]]:
+        parts, has_no_inodes = self._replication, maintenance.logs.has_no_inodes
+        found = yield from find_notices(
+            parts.replicas, parts.witnesses, parts.peers, process.live, self._setup, has_no_inodes=has_no_inodes
+        )
+        return [*self._logins.for_status(), *found]
 
     def _warnings(self) -> list[str]:
         return self._replication.witnesses.warnings() + self._setup.for_log(self._replication.link.image)

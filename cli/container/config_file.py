@@ -8,6 +8,7 @@ from cli.container.inputs import Inputs, is_within
 from cluster.config import zookeeper
 from cluster.config.container import DEFAULT_SETTINGS, exposed_protocols
 from cluster.config.environment import read_environment
+from cluster.config.image_security import MOUNTED_CONF_DIR, mounted_config_directory
 from cluster.config.properties import parse_properties
 from cluster.config.values import ConfigError
 
@@ -35,7 +36,7 @@ def choose_file(inputs: Inputs) -> str | None:
         if inputs.read(named) is None:
             raise ConfigError(f"{_FILE_VARIABLE} names {named}, which does not exist")
         return None if _is_shipped(inputs, named) else named
-    found = [path for path in MOUNTED_FILES if inputs.read(path) is not None]
+    found = [path for path in dict.fromkeys((*MOUNTED_FILES, _bitnami_file(inputs))) if inputs.read(path) is not None]
     if len(found) > 1:
         raise ConfigError(f"{' and '.join(found)} are {len(found)} config files for one node: mount only one")
     values = read_environment(inputs.variables).values
@@ -45,10 +46,16 @@ def choose_file(inputs: Inputs) -> str | None:
     return next((path for path in paths if (inputs.read(path) or b"").strip() and not _is_shipped(inputs, path)), None)
 
 
+def _bitnami_file(inputs: Inputs) -> str:
+    return f"{mounted_config_directory(inputs.variables)}/server.properties"
+
+
 def unused_files(inputs: Inputs, used: str | None) -> Iterator[str]:
     """Yield a warning for each file or mount that may have been meant as the node's config."""
     instead = f"the config file is {used}" if used else f"a node's config file belongs at {MOUNTED_FILES[0]}"
     paths = [path for path in _ALL_FILES if inputs.file(path) is not None and not _is_shipped(inputs, path)]
+    if (named := _bitnami_file(inputs)) not in (used, *_BITNAMI_FILES) and inputs.file(named) is None:
+        yield f"{MOUNTED_CONF_DIR} is set, but {named} does not exist"
     for point in inputs.mounts:
         is_near = point in map(posixpath.dirname, _ALL_FILES) or is_within(point, "/mnt/shared")
         if posixpath.basename(point).startswith("server.prop") or (not used and (is_near or ".prop" in point)):
@@ -60,7 +67,7 @@ def unused_files(inputs: Inputs, used: str | None) -> Iterator[str]:
 
 def check_not_weakened(inputs: Inputs, path: str | None, merged: Mapping[str, str]) -> None:
     """Raise ConfigError if variables that Bitnami's image would skip take away what its mounted file demands."""
-    if path is None or path not in _BITNAMI_FILES:
+    if path is None or path not in (*_BITNAMI_FILES, _bitnami_file(inputs)):
         return
     file = parse_properties(inputs.read(path) or b"", path)
     weakened = [key for key in merged if _is_weaker(key, file, merged[key].lower())]

@@ -1,13 +1,17 @@
 """Chooses the directory of a container's data, and names the volumes and the data that are left out. No I/O."""
 
+import posixpath
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
+from broker.log.checkpoints import MetaProperties, parse_meta_properties
 from broker.log.names import META_PROPERTIES
 from cli.container.inputs import DIRECTORY, Inputs, is_within
 from cluster.config import zookeeper
 from cluster.config.container import DEFAULT_SETTINGS
+from cluster.config.keys import BROKER_KEYS
 from cluster.config.values import ConfigError
+from node.runtime.broker_directories import NEW_DISK_FILE
 
 _OWN: Final = DEFAULT_SETTINGS["log.dir"]
 #: Each table maps mount points to the data directories there, in order of precedence. Earlier releases knew only the
@@ -71,25 +75,85 @@ def data_elsewhere(inputs: Inputs, used: Sequence[str]) -> list[str]:
     return [each for each in known if each not in own and has_data(inputs, each)]
 
 
-def unused_storage(inputs: Inputs, used: Sequence[str], volumes: Mapping[str, str], *, is_given: bool) -> Iterator[str]:
-    """Yield warnings. `is_given` says whether the user has named the `used` directories."""
+def owner_of(inputs: Inputs, directory: str) -> MetaProperties | None:
+    content = inputs.file(f"{directory}/{META_PROPERTIES}")
+    try:
+        return parse_meta_properties(content) if isinstance(content, bytes) else None
+    except ValueError:
+        return None
+
+
+def check_hides_no_data(inputs: Inputs, settings: Mapping[str, str]) -> None:
+    """Raise ConfigError if the node would start empty beside its data.
+
+    The cluster could elect the empty replicas, and would truncate the old logs if the node later returned to them.
+    """
+    used = given_directories(settings)
+    if any(has_data(inputs, each) or inputs.file(f"{each}/{NEW_DISK_FILE}") is not None for each in used):
+        return
+    points = [each for each in inputs.mounts if each != "/" and not _is_system(each)]
+    # An earlier KAFKA_LOG_DIRS may have named a subdirectory of a volume, or a directory next to the present one.
+    parents = dict.fromkeys((*points, *(each for _, each in ALL_VOLUMES), posixpath.dirname(inputs.real_path(used[0]))))
+    below = [each for parent in parents if parent != "/" for each in inputs.subdirectories(parent)]
+    for other in (*data_elsewhere(inputs, used), *below):
+        if has_data(inputs, other) and _is_own(inputs, other, settings):
+            raise ConfigError(
+                f"{other} has this node's data, but the node would start empty in {used[0]}. To keep the data, set "
+                f"KAFKA_LOG_DIRS={other} or move the files of {other}, also hidden ones, to {used[0]} while the node "
+                f"is stopped. To start empty, remove that data, or create the file {used[0]}/{NEW_DISK_FILE}"
+            )
+
+
+def _is_own(inputs: Inputs, directory: str, settings: Mapping[str, str]) -> bool:
+    """Several nodes may share a volume. But no other node has this container's own, whatever its ids were."""
+    if directory == _OWN and inputs.is_ephemeral(directory):
+        return True
+    owner, node_id = owner_of(inputs, directory), settings.get("node.id") or settings.get("broker.id")
+    return (
+        owner is not None
+        and str(owner.node_id) == str(node_id or BROKER_KEYS["node.id"].default).strip()
+        and settings.get("blumfeld.cluster.id", "").strip() in ("", owner.cluster_id)
+    )
+
+
+def unused_storage(
+    inputs: Inputs, used: Sequence[str], volumes: Mapping[str, str], given: Mapping[str, str]
+) -> Iterator[str]:
+    """Yield warnings. `given` are the user's settings."""
     others = data_elsewhere(inputs, used)
     for other in others:
-        yield f"the data in {other} is not used, as this node uses {used[0]}: to use it, set KAFKA_LOG_DIRS={other}"
-    is_ephemeral = inputs.is_ephemeral(used[0])
+        yield (
+            f"the data in {other} is not used, as this node uses {used[0]}. Copy that data before you let a node use "
+            "it: a broker truncates the records that its leaders lack"
+        )
+    is_ephemeral, is_loss_named = inputs.is_ephemeral(used[0]), False
+    # Such as the directory of an object store, or a key store.
+    named = [path for each in given.values() if (path := each.removeprefix("file://")).startswith("/")]
     for point, mount in inputs.mounts.items():
         is_taken = any(is_within(inputs.real_path(each), point) for each in (*used, *others))
-        if is_taken or not mount.is_lasting or any(is_within(point, each) for each in _SYSTEM_DIRECTORIES):
+        has_other_use = point not in volumes and any(is_within(each, point) for each in named)
+        if is_taken or has_other_use or not mount.is_lasting or _is_system(point):
             continue
         text, target = f"the volume at {point} is not used for data, which is in {used[0]}", volumes.get(point, point)
         if is_ephemeral and (mount.is_writable or point in volumes) and inputs.file(point) == DIRECTORY:
-            steps = [f"set KAFKA_LOG_DIRS={target}"] if is_given or point not in volumes else []
-            if has_data(inputs, used[0]):
-                steps.insert(0, f"stop the container and move the files of {used[0]}, also hidden ones, to {target}")
-            cure = "; then ".join(steps) or "make the mount writable"
+            steps = [f"set KAFKA_LOG_DIRS={target}"] if given_directories(given) or point not in volumes else []
+            # By the time that somebody reads this, the node has written data.
+            move = f"stop the container and move the files of {used[0]}, also hidden ones, to {target}"
+            cure = "; then ".join((*["make the mount writable"] * (not mount.is_writable), move, *steps))
+            is_loss_named = True
             yield f"{text} and ends with this container. To keep the data on that volume, {cure}"
         elif point in volumes and point != _OWN:
             yield text
+    for directory in () if is_loss_named else used:
+        if inputs.mount_point(directory) == "/":
+            yield (
+                f"{directory} is on no mount, so this node loses its data whenever its container is made anew, as "
+                "after an edit of a variable. To keep the data, copy it with `docker cp` into a volume for that path"
+            )
+
+
+def _is_system(point: str) -> bool:
+    return any(is_within(point, each) for each in _SYSTEM_DIRECTORIES)
 
 
 def check_not_kafkas(inputs: Inputs, directory: str) -> None:

@@ -2,7 +2,7 @@
 
 import posixpath
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from cluster.config.values import ConfigError
@@ -37,6 +37,8 @@ class Inputs(NamedTuple):
     is_named_zookeeper: Callable[[], bool] = lambda: False
     #: Returns a path as an absolute one without symbolic links.
     real_path: Callable[[str], str] = posixpath.normpath
+    #: Returns the paths of the directories in a directory, or none if it cannot be listed.
+    subdirectories: Callable[[str], Sequence[str]] = lambda _: ()
 
     def read(self, path: str) -> bytes | None:
         """Return None if there is no such file. Raises ConfigError if the path cannot be read for another reason."""
@@ -46,9 +48,13 @@ class Inputs(NamedTuple):
 
     def is_ephemeral(self, path: str) -> bool:
         """Return whether `path` is known to end with this container."""
+        point = self.mount_point(path)
+        return point is not None and not self.mounts[point].is_lasting
+
+    def mount_point(self, path: str) -> str | None:
+        """Return the innermost mount that has `path`, or None if the mounts are unknown."""
         path = self.real_path(path)
-        points = [each for each in self.mounts if is_within(path, each)]
-        return bool(points) and not self.mounts[max(points, key=len)].is_lasting
+        return max((each for each in self.mounts if is_within(path, each)), key=len, default=None)
 
 
 def is_within(path: str, directory: str) -> bool:

@@ -3,16 +3,15 @@
 What was given is used, or named in a warning. What would leave a secured node open, or hide its data, is refused.
 """
 
+import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from broker.log.checkpoints import parse_meta_properties
-from broker.log.names import META_PROPERTIES
 from cli.container import data_directory
-from cli.container.config_file import APACHE_DEFAULT_FILE, check_not_weakened, choose_file, unused_files
+from cli.container.config_file import check_not_weakened, choose_file, unused_files
 from cli.container.inputs import DIRECTORY, Inputs
 from cluster.config import zookeeper
 from cluster.config.container import (
@@ -30,6 +29,7 @@ from cluster.config.properties import BrokerProperties
 from cluster.config.quorum import VOTERS
 from cluster.config.values import ConfigError
 from cluster.ids import Endpoint
+from cluster.security.initial_users import NO_USERS
 from cluster.structures.value_class import value_class
 from node.runtime.settings import Settings, merge_settings
 
@@ -38,6 +38,10 @@ _ENGINE_FILES: Final = ("/.dockerenv", "/run/.containerenv")
 _USERS_KEY: Final = "blumfeld.first.users"
 _UNCLEAN_KEY: Final = "unclean.leader.election.enable"
 _INIT_SCRIPTS: Final = "/docker-entrypoint-initdb.d"
+#: This image sets KAFKA_HOME itself.
+_VARIABLE_OF_AN_IMAGE: Final = re.compile(
+    r"(?!KAFKA_HOME$)(?:KAFKA|CONFLUENT|BITNAMI|ZOO|ZOOKEEPER|ALLOW)_.*|CLUSTER_ID|.*_COMMAND"
+)
 
 
 @value_class(frozen=True, slots=True)
@@ -65,6 +69,27 @@ class ContainerSettings:
 
 def derive_settings(inputs: Inputs) -> ContainerSettings:
     """Raises ConfigError if the container must not start."""
+    settings = _derive(inputs)
+    node = settings.node
+    data_directory.check_hides_no_data(inputs, node.values)
+    if unused := ", ".join(_variables_without_effect(inputs, settings)):
+        node = replace(node, origins=(*node.origins, f"are not changed by these variables: {unused}"))
+    return replace(settings, node=node)
+
+
+def _variables_without_effect(inputs: Inputs, settings: ContainerSettings) -> Iterator[str]:
+    """Yield each variable of Kafka's images that no message names, and without which the settings are the same."""
+    named = set(re.findall(r"\w+", " ".join((*settings.node.origins, *settings.node.warnings))))
+    for name in sorted(zookeeper.without_service_links(inputs.variables).keys() - named):
+        if _VARIABLE_OF_AN_IMAGE.fullmatch(name):
+            others = {each: value for each, value in inputs.variables.items() if each != name}
+            with suppress(ConfigError):
+                without = _derive(inputs._replace(variables=others))
+                if (without.node.values, without.topics) == (settings.node.values, settings.topics):
+                    yield name
+
+
+def _derive(inputs: Inputs) -> ContainerSettings:
     topics = parse_topics_to_create(inputs.variables.get(CREATE_TOPICS, ""))
     path = choose_file(inputs)
     keys = {name: value for name, value in inputs.variables.items() if not _is_image_variable(name)}
@@ -74,8 +99,6 @@ def derive_settings(inputs: Inputs) -> ContainerSettings:
     else:
         settings = _node(inputs, _with_directory(inputs, given, data_directory.node_volumes(inputs, given.values)))
     check_not_weakened(inputs, path, settings.node.values)
-    if path == APACHE_DEFAULT_FILE:
-        _check_keeps_data(inputs, settings.node.values)
     settings = replace(settings, topics=topics)
     warnings = (*settings.node.warnings, *unused_files(inputs, path), *_unused_settings(inputs, settings))
     return replace(settings, node=replace(settings.node, warnings=warnings))
@@ -94,7 +117,7 @@ def _with_directory(inputs: Inputs, given: Settings, volumes: Mapping[str, str])
     inner = [point for point in inputs.mounts if point.startswith(f"{inputs.real_path(used[0])}/broker.")]
     if all(map(inputs.is_ephemeral, (*used, *inner))) and EPHEMERAL_LOG_DIR not in given.values:
         values[EPHEMERAL_LOG_DIR] = "true"
-    return _extended(given, values, *data_directory.unused_storage(inputs, used, volumes, is_given=bool(named)))
+    return _extended(given, values, *data_directory.unused_storage(inputs, used, volumes, given.values))
 
 
 def _extended(settings: Settings, values: Mapping[str, str], *warnings: str) -> Settings:
@@ -105,15 +128,6 @@ def _extended(settings: Settings, values: Mapping[str, str], *warnings: str) -> 
         origins=(*settings.origins, *origins),
         warnings=(*settings.warnings, *warnings),
     )
-
-
-def _check_keeps_data(inputs: Inputs, values: Mapping[str, str]) -> None:
-    used = data_directory.given_directories(values)
-    if not data_directory.has_data(inputs, used[0]) and (others := data_directory.data_elsewhere(inputs, used)):
-        raise ConfigError(
-            f"{others[0]} has data, but with {APACHE_DEFAULT_FILE}, which releases before 0.10.0 did not read, this "
-            f"node would start empty in {used[0]}: set KAFKA_LOG_DIRS={others[0]}, or move that data"
-        )
 
 
 def _takes_zookeepers_place(inputs: Inputs, given: Settings) -> bool:
@@ -145,6 +159,12 @@ def _node(inputs: Inputs, given: Settings) -> ContainerSettings:
     if added.secrets:
         origin = f"derived from this container's users and certificates: {', '.join(added.secrets)}"
         node = replace(node, values={**node.values, **added.secrets}, origins=(*node.origins, origin))
+    has_scram = any(
+        key.endswith("sasl.enabled.mechanisms") and "SCRAM" in node.values[key].upper() for key in node.values
+    )
+    if has_scram and not node.values.get(_USERS_KEY) and _has_role(node.values, "controller"):
+        # The broker then names the stored users even after the last one has left the variables.
+        node = _extended(node, {_USERS_KEY: NO_USERS})
     if CLUSTER_DEFAULTS not in node.values and _has_role(node.values, "broker"):
         # With ZooKeeper, brokers decide on all of these keys. Controllers read the others from their own files.
         passed = BROKER_KEYS[CLUSTER_DEFAULTS].choices if servers else ("min.insync.replicas",)
@@ -173,14 +193,18 @@ def _without_zookeeper(inputs: Inputs, node: Settings) -> Settings:
     if not values.get("node.id") and values.get("broker.id", "") in ("", "-1"):
         addresses = values.get("advertised.listeners") or values["listeners"]
         node_id, directory = zookeeper.generated_broker_id(addresses), data_directory.given_directories(values)[0]
-        if isinstance(meta := inputs.file(f"{directory}/{META_PROPERTIES}"), bytes):
-            with suppress(ValueError):
-                node_id = parse_meta_properties(meta).node_id
+        if (owner := data_directory.owner_of(inputs, directory)) is not None:
+            node_id = owner.node_id
         values["broker.id"] = str(node_id)
         if inputs.is_ephemeral(directory) and f"//{inputs.hostname}:" in addresses:
             warnings += (
                 "this broker has no volume, and its id follows from its host name. A container with another host name "
                 f"would leave the partitions of this one without a leader: set KAFKA_BROKER_ID={node_id}",
+            )
+        elif inputs.is_ephemeral(directory) and node_id != zookeeper.generated_broker_id(addresses):
+            warnings += (
+                "this broker has no volume, and its id follows from its former addresses. After `docker compose down`, "
+                f"its partitions would have no leader: set KAFKA_BROKER_ID={node_id}",
             )
     return replace(node, values=values, warnings=warnings)
 

@@ -4,6 +4,8 @@ import os
 import socket
 import stat
 from collections.abc import Mapping
+from functools import cache
+from itertools import islice
 from pathlib import Path
 from typing import Final
 
@@ -20,6 +22,7 @@ from cluster.ids import Endpoint
 TOPICS_CREATED_FILE: Final = "topics.created"
 #: Any mount may be looked at, but only config files and certificates are used.
 _FILE_BYTES_MAX: Final = 2**24
+_ENTRIES_MAX: Final = 10_000
 
 
 def read_container(environment: Mapping[str, str], root: Path = Path("/")) -> ContainerSettings:
@@ -29,8 +32,9 @@ def read_container(environment: Mapping[str, str], root: Path = Path("/")) -> Co
         file=lambda name: _read(_under_root(root, name)),
         mounts=_mounts(root),
         hostname=socket.gethostname(),
-        is_named_zookeeper=is_named_zookeeper,
+        is_named_zookeeper=cache(is_named_zookeeper),
         real_path=lambda name: str("/" / Path(os.path.relpath(_under_root(root, name).resolve(), root.resolve()))),
+        subdirectories=lambda name: [f"{name}/{each}" for each in _subdirectories(_under_root(root, name))],
     )
     return derive_settings(inputs)
 
@@ -47,6 +51,14 @@ def _read(path: Path) -> bytes | Unreadable | None:
         return Unreadable("it is a link to a missing file") if path.is_symlink() else None
     except OSError as error:
         return Unreadable(f"{error.strerror} (for user {os.getuid()})")
+
+
+def _subdirectories(path: Path) -> list[str]:
+    try:
+        with os.scandir(path) as entries:
+            return sorted(each.name for each in islice(entries, _ENTRIES_MAX) if each.is_dir(follow_symlinks=False))
+    except OSError:
+        return []
 
 
 def _mounts(root: Path) -> dict[str, Mount]:

@@ -11,7 +11,7 @@ from cluster.config.store import URL_KEY
 from cluster.config.values import ConfigError
 from cluster.host.stores import open_bucket
 from cluster.seams import StoreError
-from node.runtime.serving import Settings, check_distinct
+from node.runtime.serving import Settings, check_distinct, check_new_controller
 
 
 def check_settings(settings: Settings) -> tuple[list[str], list[str]]:
@@ -29,6 +29,7 @@ def check_settings(settings: Settings) -> tuple[list[str], list[str]]:
         config = node_config(BrokerProperties.of(settings.values))
         further = [each for each, _ in further_brokers(config, settings.values)]
         check_distinct(config, further)
+        check_new_controller(config)
         problems = dict.fromkeys(problem for each in (config, *further) for problem in _certificate_problems(each))
         _check_store(config)
     except (ConfigError, OSError, ValueError) as error:

@@ -6,6 +6,7 @@ password is never silently ignored. The images' well-known default passwords are
 environment and the content of the files named by `files_to_read`.
 """
 
+import posixpath
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import field
@@ -19,6 +20,7 @@ from cluster.config.values import ConfigError
 from cluster.security.jaas import JaasError, LoginModule, parse_file, render
 from cluster.structures.value_class import value_class
 
+MOUNTED_CONF_DIR: Final = "KAFKA_MOUNTED_CONF_DIR"
 #: Variables that this module handles and that do not map directly to config keys.
 _HANDLED_VARIABLES: Final = re.compile(
     r"KAFKA_(?:CLIENT_(?:USERS|PASSWORDS|LISTENER_NAME)|INTER_BROKER_(?:USER|PASSWORD)|CONTROLLER_(?:USER|PASSWORD)"
@@ -77,11 +79,18 @@ def is_security_variable(variable: str) -> bool:
     return _HANDLED_VARIABLES.fullmatch(variable) is not None
 
 
+def mounted_config_directory(environment: Mapping[str, str]) -> str:
+    """Return where Bitnami's image expects a mounted server.properties, and the directory `certs`."""
+    return posixpath.normpath(environment.get(MOUNTED_CONF_DIR, "").strip() or "/bitnami/kafka/config")
+
+
 def files_to_read(environment: Mapping[str, str]) -> Sequence[str]:
     """Return the files that the caller must read, if they exist, and pass to `image_security`."""
     named = [environment.get(f"{name}_FILE", "") for name in _FILE_VARIABLES]
     named += [f"{_SECRETS}/{environment[name]}" for name in _CREDENTIALS if environment.get(name)]
-    named += [f"{directory}/{name}" for directory in _CERTIFICATES for name in (*_STORES, *_PEM)]
+    named += [
+        f"{directory}/{name}" for directory in _certificate_directories(environment) for name in (*_STORES, *_PEM)
+    ]
     return [name for name in (*named, _jaas_file(environment)) if name]
 
 
@@ -201,10 +210,15 @@ def _escapes(environment: Mapping[str, str], files: Mapping[str, bytes]) -> Iter
         yield from escape_warnings(f"the file of {variable}", _text(content))
 
 
+def _certificate_directories(environment: Mapping[str, str]) -> Sequence[str]:
+    return tuple(dict.fromkeys((*_CERTIFICATES, f"{mounted_config_directory(environment)}/certs")))
+
+
 def _bitnami_stores(environment: Mapping[str, str], files: Mapping[str, bytes]) -> Iterator[tuple[str, str]]:
     is_pem = environment.get("KAFKA_TLS_TYPE", "").upper() == "PEM"
     needed = _PEM[:2] if is_pem else _STORES[:1]
-    directory = next((each for each in _CERTIFICATES if all(f"{each}/{name}" in files for name in needed)), None)
+    directories = _certificate_directories(environment)
+    directory = next((each for each in directories if all(f"{each}/{name}" in files for name in needed)), None)
     if directory is None:
         # `node_config` reports the missing store later.
         return

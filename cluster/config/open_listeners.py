@@ -50,6 +50,10 @@ class Listeners(NamedTuple):
     #: Whether no setting names the listeners, which Kafka would require.
     are_default: bool
 
+    @property
+    def is_controller_exposed(self) -> bool:
+        return self.controller_bind is not None and not is_loopback(self.controller_bind.host)
+
 
 def check_open_listeners(properties: BrokerProperties, listeners: Listeners, others: Sequence[Demand]) -> list[str]:
     """Return a warning for the settings that protect nothing. `others` are not config keys. Raises ConfigError."""
@@ -64,13 +68,12 @@ def check_open_listeners(properties: BrokerProperties, listeners: Listeners, oth
             f"{unmet[0].setting} asks for security, but the default listener has no TLS and no login: name the "
             "listeners in the key listeners, such as SASL_SSL://:9092, or remove that setting"
         )
-    is_controller_exposed = listeners.controller_bind is not None and not is_loopback(listeners.controller_bind.host)
     for name in _open_by_default(properties, listeners):
         reasons = [each for each in demands if each.listener == name]
         # The names PLAINTEXT and CONTROLLER have a documented default, beside secured listeners too.
         if name not in ("PLAINTEXT", controller):
             reasons += demands
-        elif name != controller or is_controller_exposed:
+        elif name != controller or listeners.is_controller_exposed:
             reasons += [each for each in unmet if each.listener not in protocols]
         if reasons:
             raise ConfigError(
@@ -81,6 +84,20 @@ def check_open_listeners(properties: BrokerProperties, listeners: Listeners, oth
     unused = ", ".join(each.setting for each in unmet if each in settings)
     # A node with only a controller often shares its file with brokers.
     return [f"no listener is protected by {unused}: see {PROTOCOL_MAP}"] if unused and len(protocols) > 1 else []
+
+
+def is_controller_unlisted(properties: BrokerProperties, listeners: Listeners) -> bool:
+    """Return whether other machines reach this node's controller on a listener that is open only by default."""
+    return listeners.is_controller_exposed and listeners.controller_name in _open_by_default(properties, listeners)
+
+
+def describe_open_controller(name: str, node_id: int) -> tuple[str, str]:
+    """Return the danger of an unlisted controller listener beside logins, and its cure."""
+    return (
+        f"clients must log in, but listener {name} of node {node_id} is not in {PROTOCOL_MAP}, so anyone who reaches "
+        "it can change the users and ACLs",
+        f"add {name}:SSL or {name}:SASL_SSL to that key, or {name}:PLAINTEXT if the port is private",
+    )
 
 
 def _open_by_default(properties: BrokerProperties, listeners: Listeners) -> list[str]:

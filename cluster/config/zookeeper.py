@@ -62,10 +62,10 @@ class Server(NamedTuple):
 
 
 def has_zookeeper_variables(environment: Mapping[str, str]) -> bool:
-    return any(map(_VARIABLE.fullmatch, _without_service_links(environment)))
+    return any(map(_VARIABLE.fullmatch, without_service_links(environment)))
 
 
-def _without_service_links(environment: Mapping[str, str]) -> dict[str, str]:
+def without_service_links(environment: Mapping[str, str]) -> dict[str, str]:
     return {name: value for name, value in environment.items() if not _SERVICE_LINK.match(f"{name}={value}")}
 
 
@@ -83,7 +83,7 @@ def is_node_config(settings: Mapping[str, str]) -> bool:
 
 def read_server(environment: Mapping[str, str], hostname: str) -> Server:
     """Return the controller that takes ZooKeeper's place. Raises ConfigError."""
-    environment = _without_service_links(environment)
+    environment = without_service_links(environment)
     for name, value in environment.items():
         if protection := _PROTECTION.search(f"{name}={value.strip()}"):
             raise open_port_error(protection[0])

@@ -22,6 +22,8 @@ from cluster.security.scram import (
     salted_password,
 )
 
+#: The value for a file that has no users, but is to be compared with the stored ones.
+NO_USERS: Final = "none"
 _MECHANISMS: Final = {mechanism.sasl_name: mechanism for mechanism in ScramMechanism}
 #: An entry ends at a bracket followed by a semicolon or the end of the text, so a password may contain either
 #: character.
@@ -37,22 +39,50 @@ class InitialUser(NamedTuple):
     credential: ScramCredential
 
 
+class UserEntry(NamedTuple):
+    """An entry whose password is not hashed yet."""
+
+    name: str
+    mechanism: ScramMechanism
+    iterations: int
+    salt: bytes | None
+    #: The password, or the salted password.
+    secret: str | bytes
+
+    def __repr__(self) -> str:
+        return f"{self.mechanism.sasl_name}=[name={self.name}]"
+
+    def hashed(self, salt: bytes, iterations: int) -> ScramCredential:
+        """This deliberately takes a few milliseconds."""
+        secret = self.secret
+        salted = secret if isinstance(secret, bytes) else salted_password(self.mechanism, secret, salt, iterations)
+        return credential(self.mechanism, salted, salt, iterations)
+
+
 def parse_initial_users(text: str, new_salt: Callable[[], bytes]) -> tuple[InitialUser, ...]:
+    """Like `parse_user_entries`, with the passwords hashed."""
+    return tuple(
+        InitialUser(each.name, each.mechanism, each.hashed(each.salt or new_salt(), each.iterations))
+        for each in parse_user_entries(text)
+    )
+
+
+def parse_user_entries(text: str) -> list[UserEntry]:
     """Parse the value of `blumfeld.first.users`. Raises ConfigError, whose message never contains a password."""
-    users: list[InitialUser] = []
+    users: list[UserEntry] = []
     position = 0
-    while text[position:].strip():
+    while text != NO_USERS and text[position:].strip():
         match = _ENTRY.match(text, position)
         if match is None:
             raise _entry_error(len(users), "is not MECHANISM=[name=NAME,password=PASSWORD]")
         position = match.end()
-        users.append(_user(len(users), match[1], match[2], new_salt()))
+        users.append(_entry(len(users), match[1], match[2]))
     if len({(user.name, user.mechanism) for user in users}) < len(users):
         raise _entry_error(len(users) - 1, "repeats a user")
-    return tuple(users)
+    return users
 
 
-def _user(index: int, mechanism_name: str, fields: str, salt: bytes) -> InitialUser:
+def _entry(index: int, mechanism_name: str, fields: str) -> UserEntry:
     mechanism = _MECHANISMS.get(mechanism_name.upper())
     if mechanism is None:
         raise _entry_error(index, f"has the unknown mechanism {mechanism_name}: use {' or '.join(_MECHANISMS)}")
@@ -63,17 +93,15 @@ def _user(index: int, mechanism_name: str, fields: str, salt: bytes) -> InitialU
     iterations = int(text) if text.isdecimal() and len(text) < 10 else 0
     if not ITERATIONS_MIN <= iterations <= ITERATIONS_MAX:
         raise _entry_error(index, f"needs {ITERATIONS_MIN} to {ITERATIONS_MAX} iterations")
-    if "salt" in values:
-        salt = _decoded(index, "salt", values["salt"])
+    salt = _decoded(index, "salt", values["salt"]) if "salt" in values else None
     if values.get("password"):
-        salted = salted_password(mechanism, values["password"], salt, iterations)
-    elif "salt" not in values:
+        return UserEntry(values["name"], mechanism, iterations, salt, values["password"])
+    if salt is None:
         raise _entry_error(index, "has a saltedpassword without its salt")
-    else:
-        salted = _decoded(index, "saltedpassword", values["saltedpassword"])
-        if len(salted) != hashlib.new(mechanism.hash_name).digest_size:
-            raise _entry_error(index, f"has a saltedpassword whose length does not fit {mechanism.sasl_name}")
-    return InitialUser(values["name"], mechanism, credential(mechanism, salted, salt, iterations))
+    salted = _decoded(index, "saltedpassword", values["saltedpassword"])
+    if len(salted) != hashlib.new(mechanism.hash_name).digest_size:
+        raise _entry_error(index, f"has a saltedpassword whose length does not fit {mechanism.sasl_name}")
+    return UserEntry(values["name"], mechanism, iterations, salt, salted)
 
 
 def _unquoted(value: str) -> str:

@@ -15,10 +15,12 @@ from typing import Final
 from client import VERSION
 from cluster.config.further_brokers import PORT_STEP, further_brokers
 from cluster.config.node import NodeConfig, node_config
+from cluster.config.open_listeners import describe_open_controller
 from cluster.config.ports import describe_ports
 from cluster.config.properties import BrokerProperties
 from cluster.config.values import ConfigError
 from cluster.ids import Endpoint
+from cluster.metadata.topic_names import CLUSTER_METADATA
 from cluster.seams import Net
 from node.runtime import role_process
 from node.runtime.build import describe_build
@@ -100,6 +102,7 @@ def run_node(
     for warning in config.properties.warnings:
         log.warning("%s", warning)
     check_distinct(config, [each for each, _ in further_brokers(config, values)])
+    check_new_controller(config)
     directories, known = find_brokers(config)
     config, values = with_directories(config, values, directories)
     further = {f"broker-{each.node_id}": (each, own) for each, own in further_brokers(config, values, directories)}
@@ -129,6 +132,13 @@ def run_node(
             locks,
             log_file,
         ).run()
+
+
+def check_new_controller(config: NodeConfig) -> None:
+    """Raise ConfigError for a controller that is open by mistake, unless it has run before: an upgrade must go on."""
+    directories = config.properties.list("log.dirs") or [config.log_dir]
+    if config.unlisted_controller and not any(os.path.isdir(Path(each, CLUSTER_METADATA)) for each in directories):
+        raise ConfigError(": ".join(describe_open_controller(config.unlisted_controller, config.node_id)))
 
 
 def check_distinct(config: NodeConfig, further: Sequence[NodeConfig]) -> None:

@@ -135,6 +135,7 @@ def outcomes(cases):
 def open_ports(config):
     ports = {each.bind.port for each in config.listeners if not (each.tls or each.sasl)}
     # Differs from Kafka: beside secured clients, a controller without an entry and without keys starts with a warning.
+    # Beside logins, only a node that has data does.
     is_named = any("anyone who reaches the controller" in each for each in config.properties.warnings)
     if config.controller_link.protocol == "PLAINTEXT" and config.controller_bind.host != "127.0.0.1" and not is_named:
         ports.add(config.controller_bind.port)

@@ -24,13 +24,21 @@ ROLES = {"KAFKA_PROCESS_ROLES": "broker,controller"}
 MAP = "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP"
 
 
-def derive(variables=(), volumes=(), files=(), data=()):
-    """`data` lists the directories in which a node has run."""
+def derive(variables=(), volumes=(), files=(), data=(), owner=1):
+    """`data` lists the directories in which the node `owner` has run."""
     content = (
-        dict.fromkeys(volumes, DIRECTORY) | {f"{each}/meta.properties": b"blumfeld" for each in data} | dict(files)
+        dict.fromkeys(volumes, DIRECTORY) | {f"{each}/meta.properties": meta(owner) for each in data} | dict(files)
     )
     mounts = dict.fromkeys(("/", OWN), Mount(is_lasting=False)) | dict.fromkeys((*volumes, *dict(files)), Mount())
-    return derive_settings(Inputs(dict(variables), content.get, mounts, "c0ffee"))
+
+    def subdirectories(path):
+        return [each for each in data if each.rpartition("/")[0] == path]
+
+    return derive_settings(Inputs(dict(variables), content.get, mounts, "c0ffee", subdirectories=subdirectories))
+
+
+def meta(node_id):
+    return f"version=1\ncluster.id=blumfeld\nnode.id={node_id}\ndirectory.id={'B' * 21}A\n".encode()
 
 
 def said(settings):
@@ -71,8 +79,50 @@ def test_a_start_without_the_volume_leaves_nothing_that_hides_its_data(volume):
 
 
 @pytest.mark.parametrize("volume", ["/var/lib/kafka", "/bitnami/kafka", "/mine"])
-def test_the_data_of_a_removed_variable_is_named(volume):
-    assert f"the data in {volume} is not used" in said(derive(volumes=[OWN, volume], data=[volume]))
+@pytest.mark.parametrize("below", ["", "/logs"])
+def test_the_data_of_a_removed_variable_stops_the_start(tmp_path, volume, below):
+    files = {
+        f"{volume}{below}/meta.properties": meta(1),
+        "/proc/self/mountinfo": f"2 1 8:1 /v {volume} rw - ext4".encode(),
+    }
+    for name, content in files.items():
+        (tmp_path / name[1:]).parent.mkdir(parents=True)
+        (tmp_path / name[1:]).write_bytes(content)
+    with pytest.raises(ConfigError, match=f"set KAFKA_LOG_DIRS={volume}{below} ") as refusal:
+        read_container({}, tmp_path)
+    confirmation = tmp_path / str(refusal.value).partition("create the file /")[2]
+    confirmation.parent.mkdir(parents=True)
+    confirmation.touch()
+    assert read_container({}, tmp_path).config().log_dir != volume + below
+
+
+@pytest.mark.parametrize("identity", [{"KAFKA_NODE_ID": "2"}, {"KAFKA_CLUSTER_ID": "another"}])
+def test_nodes_may_share_a_volume(identity):
+    assert not said(derive({"KAFKA_LOG_DIRS": "/shared/b"} | identity, ["/shared"], data=["/shared/a"]))
+
+
+def test_a_directory_on_no_mount_is_named_and_the_object_store_is_no_cure():
+    variables = {"KAFKA_LOG_DIRS": "/var/lib/kafka/data", "KAFKA_BLUMFELD_REMOTE_STORAGE_URL": "file:///store"}
+    (warning,) = derive(variables, ["/store"]).node.warnings
+    assert warning.startswith("/var/lib/kafka/data is on no mount")
+
+
+def test_a_generated_id_that_the_next_container_would_not_get_is_named():
+    variables = {"KAFKA_ZOOKEEPER_CONNECT": "zk", "KAFKA_ADVERTISED_LISTENERS": "PLAINTEXT://kafka:9092"}
+    before = {"data": [OWN], "owner": derive(variables).config().node_id}
+    assert not said(derive(variables, **before))
+    variables["KAFKA_ADVERTISED_LISTENERS"] += ",HOST://localhost:19092"
+    assert f"set KAFKA_BROKER_ID={before['owner']}" in said(derive(variables, **before))
+
+
+def test_bitnamis_variable_for_the_config_directory_is_followed():
+    variables, files = {"KAFKA_MOUNTED_CONF_DIR": "/conf/"}, {"/conf/server.properties": SECURED}
+    assert derive(variables, files=files).config().is_secured
+    assert "/conf/server.properties does not exist" in said(derive(variables))
+    with pytest.raises(ConfigError, match="less protected"):
+        derive(variables | {"KAFKA_CFG_LISTENERS": "PLAINTEXT://:9092"}, files=files)
+    with pytest.raises(ConfigError, match="asks for security"):
+        derive(variables, files={"/conf/certs/kafka.keystore.jks": b"key"}).config()
 
 
 def test_the_manuals_command_moves_hidden_files_too_and_creates_the_directory(tmp_path):
