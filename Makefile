@@ -194,6 +194,19 @@ new-outages: $(VENV)/development ## simulate the 200 outages of today; COUNT=n J
 	BLUMFELD_FIRST_OUTAGE=$$(($(DAY) * 200)) BLUMFELD_OUTAGES=$(or $(COUNT),200) \
 		$(BIN)/pytest -n $(or $(JOBS),1) tests/sim/test_guarantees.py -k test_no_outage
 
+NEWEST_PYTHON := build/python-3.15
+$(NEWEST_PYTHON)/ready: pyproject.toml constraints.txt | $(VENV)/development
+	@$(NEEDS_MICROMAMBA)
+	@rm -rf $(@D)
+	@micromamba create -y -q -p $(abspath $(@D)) -c conda-forge $(subst -,=,$(notdir $(@D))) pip
+	@$(BIN)/python -c 'import tomllib; print(*tomllib.load(open("pyproject.toml", "rb"))["project"]["dependencies"], sep="\n")' > $(@D)/requirements.txt
+	@$(@D)/bin/python -m pip install --quiet --disable-pip-version-check --no-compile -c constraints.txt -r $(@D)/requirements.txt anyio mypy_extensions
+	@touch $@
+
+.PHONY: newest-applications
+newest-applications: $(NEWEST_PYTHON)/ready ## generated applications of the client on the newest Python (needs micromamba); SEED=n COUNT=n
+	PYTHONHASHSEED=0 $(NEWEST_PYTHON)/bin/python -m tests.sim.applications $(or $(SEED),0) $(or $(COUNT),28)
+
 mutants: $(VENV)/development   ## break one rule at a time and show which check of the gate detects it; PICK=name
 	@PYTHONHASHSEED=0 BLUMFELD_TEST_LEVEL=gate $(BIN)/python -m tests.sim.mutants $(PICK)
 

@@ -41,7 +41,6 @@ FOREIGN_ADVICE: Final = {
         "use max.partition.fetch.bytes": ("queued.max.messages.kbytes", "queued.min.messages"),
         "use retry.backoff.ms and retry.backoff.max.ms": ("reconnect.backoff.ms", "reconnect.backoff.max.ms"),
         "use max.poll.interval.ms": ("rebalance.timeout.ms",),
-        "use enable.auto.commit=false, and call commit": ("enable.auto.offset.store",),
         "call lag to see whether a partition is read to its end": ("enable.partition.eof",),
         "pass a timeout to poll": ("consumer.timeout.ms",),
         "pass on_delivery to send": ("on.delivery", "dr.cb"),

@@ -121,6 +121,7 @@ PIECES = (
     Piece("chart", ALL, "make chart", ("tests/helm/test_chart.py",)),
     Piece("long-stories", ALL, f"PYTHONHASHSEED=0 {_ON_ALL_CORES}", _LONG_STORIES),
     Piece("stories", GATE, f"PYTHONHASHSEED=0 {_ON_ALL_CORES}", ("tests/sim",), lane=BACKGROUND),
+    Piece("newest-applications", GATE, "make newest-applications", lane=BACKGROUND),
     Piece("untimed-units", GATE, _ON_ALL_CORES, _UNTIMED_UNITS, lane=BACKGROUND),
     # These mix many workloads, and seed 23 also checks that a run is deterministic.
     Piece("mixed-seeds", GATE, "make sim SEED=14 COUNT=10 DURATION=15 JOBS=2", lane=BACKGROUND),

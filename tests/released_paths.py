@@ -28,6 +28,8 @@ REMOVED = {
     "cluster.moved_modules",
     # The checks of values are part of the Avro codec.
     "client.schemas.records.avro_values",
+    # The consumer no longer looks for the tasks that wait for a task.
+    "client.consumer.waiting_tasks",
     # Only tests used it, and it is one of their modules.
     "controller.invariants",
     # A node no longer links the directories of its further brokers.

@@ -9,10 +9,12 @@ Source: KIP-41 (max.poll.records), KIP-62 (max.poll.interval.ms), KIP-79 (offset
 
 import asyncio
 import re
+import signal
 import sys
 from collections import deque
 from collections.abc import Callable, Collection, Coroutine, Iterable, Mapping
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from types import TracebackType
 from typing import Any, Final, Generic, Self, assert_never
@@ -32,6 +34,7 @@ from client.config import ConsumerConfig, Setting, consumer_config, merge_settin
 from client.consumer.decoder import RecordDecoder
 from client.consumer.fetch_loop import FetchLoop
 from client.consumer.fetcher import RESET_TARGETS, Fetcher, FetcherSettings
+from client.consumer.last_records import LastRecords
 from client.consumer.pending_commits import PendingCommit
 from client.consumer.progress import Progress
 from client.consumer.ready_records import ReadyRecords
@@ -45,7 +48,7 @@ from client.consumer.subscription import (
     listener_error,
     maybe_await,
 )
-from client.consumer.workers import Caller, Worker, caller, notes_caller, worker_for
+from client.consumer.workers import Caller, caller, notes_caller, raised
 from client.errors import closed_error, failure, timed_out
 from client.group.classic import ClassicMembership
 from client.group.coordinator import Coordinator
@@ -64,9 +67,11 @@ from client.offsets import (
     READ_UNCOMMITTED,
     OffsetAndMetadata,
     OffsetAndTimestamp,
+    check_offsets,
     list_offsets,
 )
 from client.serializers import AnyDeserializer, KeyT, ValueT
+from client.signals import StopSignals
 from cluster.config.values import ConfigError
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, format_uuid
@@ -106,9 +111,11 @@ class Consumer(Generic[KeyT, ValueT]):
         self._fetcher = Fetcher(_fetcher_settings(self._config, self._isolation_level))
         self._poll_wakeup = asyncio.Event()
         self._ready = ReadyRecords(decoder)
-        self._progress = Progress(self._fetcher, self._ready, self._config.max_poll_interval_ms)
+        self._progress = Progress(self._fetcher, self._ready)
         self._cluster.subscribe(self._on_metadata)
         self._coordinator = Coordinator(self._cluster, self._config.group_id) if self._config.group_id else None
+        commits_returned = self._is_auto_commit_enabled and self._config.enable_auto_offset_store
+        self._last = LastRecords(self._progress, self._ready, self._cluster.problems, commits_returned=commits_returned)
         committed = self._lookup_committed if self._coordinator is not None else None
         self._fetch_loop = FetchLoop(
             self._cluster, self._config, self._fetcher, self._isolation_level, committed, self._poll_wakeup.set
@@ -124,7 +131,6 @@ class Consumer(Generic[KeyT, ValueT]):
         self._callback_lock = asyncio.Lock()
         self._commit_jobs: deque[Job] = deque()
         self._auto_commit: Job | None = None
-        self._worker_tasks: set[asyncio.Task[Any]] = set()
         #: The loop of the last poll.
         self._loop: asyncio.AbstractEventLoop | None = None
         self._next_auto_commit_ms = 0
@@ -132,6 +138,7 @@ class Consumer(Generic[KeyT, ValueT]):
         self._poll_due_ms = 0
         self._missing_topics = MissingTopics(self._cluster)
         self._wakeup_requested = False
+        self._signals = StopSignals(self.stop)
         self._is_stopped = False
         self._closed = False
         self._close_ended = asyncio.Event()
@@ -142,8 +149,7 @@ class Consumer(Generic[KeyT, ValueT]):
     async def __aexit__(
         self, exc_type: type[BaseException] | None, exc: BaseException | None, traceback: TracebackType | None
     ) -> None:
-        if exc is not None:
-            self._progress.on_failure()
+        self._last.on_block_left(raised(exc))
         await self.close()
 
     @notes_caller
@@ -151,8 +157,8 @@ class Consumer(Generic[KeyT, ValueT]):
         """Commit (with enable.auto.commit), call the listener and leave the group, all within `timeout_ms`.
 
         A failed commit is logged but not raised, because the caller can no longer retry it. A second call waits for the
-        first. The commit includes the last records returned, unless the caller is handling an exception, or the task
-        that has them was cancelled, has failed or is still at work. A task that waits for the caller is not at work.
+        first. The commit leaves out the last records returned, with a warning, if the caller is handling an exception
+        other than `sys.exit(0)`, or if another task got them and is still running, was cancelled or has failed.
         """
         await self._close(caller(), timeout_ms)
 
@@ -164,19 +170,19 @@ class Consumer(Generic[KeyT, ValueT]):
             return
         self._check_not_in_listener("close")
         deadline = self._cluster.deadline(timeout_ms)
+        was_stopped = self._is_stopped
         self._closed = self._is_stopped = True
-        self._progress.on_end(closer)
-        while self._worker_tasks:
-            self._worker_tasks.pop().remove_done_callback(self._on_worker_ended)
+        self._last.on_end(closer, is_stopped=was_stopped)
         self._poll_wakeup.set()
         self._missing_topics.watch(())
         try:
             if self._session is not None:
                 await self._leave_group(self._session, deadline)
             elif self._is_auto_commit_enabled:
-                await self._commit_ignoring_errors(self._progress.commit_handled(), deadline)
+                await self._commit_ignoring_errors(self._default_commit(), deadline)
             await self._wait_for_commits(deadline)
         finally:
+            self._signals.restore()
             try:
                 await self._cluster.close()
             finally:
@@ -188,9 +194,26 @@ class Consumer(Generic[KeyT, ValueT]):
         self._poll_wakeup.set()
 
     def stop(self) -> None:
-        """End the iteration before its next record, and call `wakeup`. `close` then commits only what was returned."""
-        self._is_stopped = True
-        self.wakeup()
+        """End every iteration before its next record, and every waiting `poll`.
+
+        Any thread and any signal handler may call it.
+        """
+        self._is_stopped = self._wakeup_requested = True
+        if self._loop is not None:
+            with suppress(RuntimeError):
+                self._loop.call_soon_threadsafe(self._poll_wakeup.set)
+
+    @property
+    def is_stopped(self) -> bool:
+        """Whether `stop` or `close` was called. It ends a loop around `poll`."""
+        return self._is_stopped
+
+    def stop_on(self, *signals: signal.Signals) -> None:
+        """Call `stop` at the first of these signals (default: SIGTERM). Only the main thread may call this.
+
+        The former handlers return after that signal, and with `close`.
+        """
+        self._signals.install(signals or (signal.SIGTERM,))
 
     # Assignment and positions.
 
@@ -202,10 +225,8 @@ class Consumer(Generic[KeyT, ValueT]):
     @property
     def group_metadata(self) -> Identity:
         """This consumer's group identity, for committing its offsets in a transaction (KIP-447)."""
-        self._progress.has_transactions = self._coordinator is not None and not self._config.enable_auto_commit
-        if self._session is not None:
-            return self._session.last_identity
-        return Identity(self._config.group_id)
+        identity = Identity(self._config.group_id) if self._session is None else self._session.last_identity
+        return replace(identity, topic_ids=self._progress.read_topic_ids)
 
     def assign(self, partitions: Iterable[TopicPartition]) -> None:
         """Replace the assignment with these partitions, without group coordination.
@@ -266,7 +287,7 @@ class Consumer(Generic[KeyT, ValueT]):
     async def _unsubscribe(self, leaver: Caller, timeout_ms: int | None) -> None:
         self._check_not_in_listener("unsubscribe")
         deadline = self._cluster.deadline(timeout_ms)
-        self._progress.on_end(leaver)
+        self._last.on_end(leaver, is_stopped=self._is_stopped)
         try:
             if self._session is not None:
                 # The session stays until then, because the last commits need the member's identity.
@@ -282,6 +303,15 @@ class Consumer(Generic[KeyT, ValueT]):
         partition = self._check_assigned(partition)
         self._fetcher.seek(partition, check_integer("offset", offset, 0))
         self._on_positions_changed(partition)
+
+    def rewind(self) -> None:
+        """Go back to the records of the last poll or step of iteration, for example after their work has failed.
+
+        Records that `commit` or `store_offsets` has covered since are not read again. After an aborted transaction,
+        use `seek_to_committed`.
+        """
+        self._progress.rewind()
+        self._on_positions_changed()
 
     def skip(self, record: ConsumerRecord) -> None:
         """Go past the record of a DeserializationError, which then counts as consumed."""
@@ -359,35 +389,23 @@ class Consumer(Generic[KeyT, ValueT]):
         the application seeks or unassigns it. Raises AuthenticationError for each failed authentication, and
         DeserializationError until the application calls `skip` or seeks.
         """
-        return self._ready.take(await self._fill_for(worker_for(caller()), timeout_ms, max_records))
+        return self._ready.take(await self._fill_for(caller(), timeout_ms, max_records))
 
-    async def _fill_for(self, worker: Worker, timeout_ms: int | None, max_records: int | None) -> int:
+    async def _fill_for(self, asker: Caller, timeout_ms: int | None, max_records: int | None) -> int:
         """`_fill` for a task, which shares the loop with the background jobs and maybe with other workers."""
         self._check_open()
         self._check_not_in_listener("poll")
-        self._loop = asyncio.get_running_loop()
-        self._on_request(worker)
+        was_stopped = self._is_stopped
+        self._last.on_request(asker)
         await self._cluster.background.let_run()
-        records_max = await self._fill(timeout_ms, max_records)
-        worker.note_waiting_tasks()
-        self._on_request(worker)
+        records_max = await self._fill(timeout_ms, max_records, was_stopped=was_stopped)
+        if not self._closed:
+            self._last.on_request(asker)
         return records_max
 
-    def _on_request(self, worker: Worker) -> None:
-        for task in worker.tasks:
-            if task not in self._worker_tasks:
-                self._worker_tasks.add(task)
-                task.add_done_callback(self._on_worker_ended)
-        self._progress.on_request(worker, self._clock.now_ms())
-
-    def _on_worker_ended(self, task: "asyncio.Task[Any]") -> None:
-        """Another worker may be waiting, and gets the records that this one has left."""
-        self._worker_tasks.discard(task)
-        self._progress.on_task_ended(self._clock.now_ms())
-        self._on_positions_changed()
-
-    async def _fill(self, timeout_ms: int | None, max_records: int | None) -> int:
+    async def _fill(self, timeout_ms: int | None, max_records: int | None, *, was_stopped: bool) -> int:
         """Do all that `poll` does, but leave the records in `_ready`. Return how many of them may be taken."""
+        self._loop = asyncio.get_running_loop()
         records_max = check_integer("max_records", max_records or self._config.max_poll_records, 1)
         deadline = self._cluster.deadline(timeout_ms)
         if self._session is not None:
@@ -403,7 +421,8 @@ class Consumer(Generic[KeyT, ValueT]):
                     self._progress.load(records_max)
                     # Taking records may have freed buffer space for prefetching.
                     self._fetch_loop.wake()
-                if self._ready.records or deadline.remaining_ms() == 0 or self._wakeup_requested:
+                is_woken = self._wakeup_requested or (self._is_stopped and not was_stopped)
+                if self._ready.records or deadline.remaining_ms() == 0 or is_woken:
                     self._wakeup_requested = False
                     interval_ms = min(_ITERATION_POLL_MS, self._config.max_poll_interval_ms // 100)
                     self._poll_due_ms = self._clock.now_ms() + interval_ms
@@ -418,7 +437,7 @@ class Consumer(Generic[KeyT, ValueT]):
         self, timeout_ms: int = 0, *, max_records: int | None = None
     ) -> dict[TopicPartition, list[ConsumerRecord[KeyT, ValueT]]]:
         """Like `poll`, but return the records grouped by partition."""
-        return group_by_partition(self._ready.take(await self._fill_for(worker_for(caller()), timeout_ms, max_records)))
+        return group_by_partition(self._ready.take(await self._fill_for(caller(), timeout_ms, max_records)))
 
     def __aiter__(self) -> Self:
         return self
@@ -433,43 +452,67 @@ class Consumer(Generic[KeyT, ValueT]):
 
     async def _next(self, task: "asyncio.Task[Any] | None") -> ConsumerRecord[KeyT, ValueT]:
         if (
-            task is self._progress.worker.task
+            task is self._last.worker.identity
             and self._clock.now_ms() < self._poll_due_ms
             and not self._is_stopped
             and (record := self._ready.take_one()) is not None
         ):
             return record
-        worker = worker_for(Caller(task, id(sys.exception())))
-        self._progress.on_request(worker, self._clock.now_ms())
+        asker = Caller(task, raised(sys.exception()))
+        if not self._closed:
+            self._last.on_request(asker)
         while not self._is_stopped:
-            await self._fill_for(worker, None, None)
+            await self._fill_for(asker, None, None)
             if not self._is_stopped and (record := self._ready.take_one()) is not None:
                 return record
         raise StopAsyncIteration
 
     # Committed offsets.
 
-    @notes_caller
-    async def commit(self, offsets: Offsets | None = None, *, timeout_ms: int | None = None) -> None:
-        """Commit the offsets of the next records to read (default: the result of `consumed`).
+    def store_offsets(self, handled: ConsumerRecord[Any, Any] | Offsets) -> None:
+        """Mark a record, and all before it in its partition, for the next commit. Needs enable.auto.offset.store=false.
 
+        `handled` may also be the offsets of the next records to read, such as `consumed()`. A partition that is no
+        longer assigned is left out with a warning, and its new owner reads the records again.
+        """
+        if self._closed:
+            raise closed_error("consumer")
+        if self._config.enable_auto_offset_store or self._coordinator is None:
+            raise ConfigError("store_offsets() needs group.id and enable.auto.offset.store=false")
+        if isinstance(handled, ConsumerRecord):
+            offsets = {TopicPartition(*handled[:2]): OffsetAndMetadata(handled.offset + 1, "", handled.leader_epoch)}
+        elif isinstance(handled, Mapping):
+            offsets = check_offsets("handled", handled)
+        else:
+            raise wrong_type("handled", "a record, or a dict of offsets such as consumed()", handled)
+        for partition, offset in offsets.items():
+            if self._fetcher.is_assigned(partition):
+                self._progress.store(partition, offset)
+            else:
+                text = f"no offset is stored for {partition.topic}/{partition.partition}, which is not assigned"
+                self._cluster.problems.warn("not stored", f"{text}, so its records may be read again")
+
+    async def commit(self, offsets: Offsets | None = None, *, timeout_ms: int | None = None) -> None:
+        """Commit the offsets of the next records to read.
+
+        The default is `consumed()`, or with enable.auto.offset.store=false what `store_offsets` has marked.
         Raises KafkaError, for example if the partitions were reassigned. Their new owner then reads the records again.
         """
         deadline = self._cluster.deadline(timeout_ms)
-        await self._commit(self._to_commit(offsets, caller()), deadline)
+        await self._commit(self._to_commit(offsets), deadline)
 
     def consumed(self) -> dict[TopicPartition, OffsetAndMetadata]:
-        """Return the offset after the last returned record of each partition, which `commit` commits by default.
+        """Return the offset after the last returned record of each partition.
 
         Pass the result to `producer.send_offsets` to commit it in a transaction.
         """
-        self._progress.review(self._clock.now_ms())
+        self._last.warn_if_interrupted()
         return self._progress.returned()
 
     def commit_async(self, offsets: Offsets | None = None, callback: CommitCallback | None = None) -> None:
         """Run `commit` in the background. The outcome is reported to `callback`. Without one, a failure is logged."""
         check_callback("callback", callback)
-        pending = self._to_commit(offsets, Caller(asyncio.current_task(), id(None)))
+        pending = self._to_commit(offsets)
         requested = pending.offsets()
 
         async def commit() -> None:
@@ -589,13 +632,12 @@ class Consumer(Generic[KeyT, ValueT]):
             if session.membership.error is not None:
                 raise session.membership.error
         now_ms = self._clock.now_ms()
-        self._progress.review(now_ms)
         if self._is_auto_commit_enabled and now_ms >= self._next_auto_commit_ms:
             self._next_auto_commit_ms = now_ms + self._config.auto_commit_interval_ms
             if self._auto_commit is None or self._auto_commit.has_ended:
                 deadline = self._cluster.deadline(self._config.request_timeout_ms)
                 self._auto_commit = self._start_commit(
-                    partial(self._commit_ignoring_errors, self._progress.commit_handled(), deadline)
+                    partial(self._commit_ignoring_errors, self._default_commit(), deadline)
                 )
 
     async def _await_callback(self) -> None:
@@ -624,7 +666,7 @@ class Consumer(Generic[KeyT, ValueT]):
                 case Revoked():
                     if self._is_auto_commit_enabled:
                         deadline = self._cluster.deadline(self._config.request_timeout_ms)
-                        await self._commit_ignoring_errors(self._progress.commit_handled(), deadline)
+                        await self._commit_ignoring_errors(self._default_commit(), deadline)
                     await self._call_listener(self._listener.on_partitions_revoked, partitions)
                 case Lost():
                     self._cluster.problems.warn(
@@ -674,7 +716,7 @@ class Consumer(Generic[KeyT, ValueT]):
                 owned = session.membership.owned
                 await session.stop()
                 if self._is_auto_commit_enabled:
-                    await self._commit_ignoring_errors(self._progress.commit_handled(), deadline)
+                    await self._commit_ignoring_errors(self._default_commit(), deadline)
                 if owned:
                     is_lost = isinstance(session.membership.next_callback(), Lost)
                     callback = self._listener.on_partitions_lost if is_lost else self._listener.on_partitions_revoked
@@ -699,11 +741,19 @@ class Consumer(Generic[KeyT, ValueT]):
             raise failure(ErrorCode.INVALID_GROUP_ID, "commit", "this consumer has no group.id")
         return self._coordinator
 
-    def _to_commit(self, offsets: Offsets | None, committer: Caller) -> PendingCommit:
+    def _to_commit(self, offsets: Offsets | None) -> PendingCommit:
         if offsets is not None:
             return self._progress.commit_named(offsets, self._progress.read_topic_ids)
-        self._progress.on_commit(committer, self._clock.now_ms())
-        return self._progress.commit_handled()
+        if self._config.enable_auto_offset_store:
+            self._last.warn_if_interrupted()
+            self._ready.in_hand = ()
+        return self._default_commit()
+
+    def _default_commit(self) -> PendingCommit:
+        if not self._config.enable_auto_offset_store:
+            return self._progress.commit_stored()
+        self._last.on_positions_committed()
+        return self._progress.commit_returned()
 
     async def _commit(self, commit: PendingCommit, deadline: Deadline) -> None:
         coordinator = self._require_coordinator()
@@ -766,7 +816,6 @@ class Consumer(Generic[KeyT, ValueT]):
         self._on_positions_changed(*moved)
 
     def _position(self, partition: TopicPartition) -> int | None:
-        self._progress.review(self._clock.now_ms())
         offset = self._ready.next_offsets().get(self._check_assigned(partition))
         return self._fetcher.position(partition) if offset is None else offset
 

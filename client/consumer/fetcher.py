@@ -98,7 +98,6 @@ class _Partition:
         "reset",
         "resolving",
         "retry_at_ms",
-        "rewound_to",
         "topic_id",
     )
 
@@ -116,8 +115,6 @@ class _Partition:
         self.resolving = False
         #: True if the position must be looked up from the group's committed offset.
         self.needs_committed = False
-        #: With `needs_committed`, the position that holds unless the committed offset is higher.
-        self.rewound_to: int | None = None
         self.buffer: deque[FetchedBatches] = deque()
         #: Leader epoch of the record before `position`, or -1 if unknown.
         self.last_epoch = NO_LEADER_EPOCH
@@ -138,7 +135,6 @@ class _Partition:
         if position is not None and (self.lowest_position is None or position < self.lowest_position):
             self.lowest_position = position
         self.resolving = self.needs_committed = False
-        self.rewound_to = None
         self.buffer.clear()
         self.last_epoch = NO_LEADER_EPOCH
         self.in_flight = False
@@ -209,19 +205,14 @@ class Fetcher:
         state.move(None)
         state.needs_committed = True
 
-    def rewind(self, partition: TopicPartition, offset: int, *, skips_committed: bool) -> None:
-        """Go back to `offset`, or with `skips_committed` to the group's committed offset if that is higher.
-
-        A partition whose position is being looked up for another reason stays as it is.
-        """
+    def rewind(self, partition: TopicPartition, offset: int) -> None:
+        """Go back to `offset`. A partition whose position is being looked up stays as it is."""
         state = self._partitions.get(partition)
-        if state is None or (position := state.rewound_to if state.position is None else state.position) is None:
-            return
-        if skips_committed:
-            self.seek_to_committed(partition)
-            state.rewound_to = min(offset, position)
-        else:
-            state.move(min(offset, position))
+        if state is not None and state.position is not None:
+            state.move(min(offset, state.position))
+
+    def is_assigned(self, partition: TopicPartition) -> bool:
+        return partition in self._partitions
 
     def is_paused(self, partition: TopicPartition) -> bool:
         return self._partitions[partition].paused
@@ -277,9 +268,7 @@ class Fetcher:
         state = self._partitions.get(partition)
         if state is None or not state.needs_committed or not state.resolving:
             return
-        if state.rewound_to is not None and (committed is None or committed.offset < state.rewound_to):
-            state.move(state.rewound_to)
-        elif committed is not None:
+        if committed is not None:
             state.move(committed.offset)
             state.last_epoch = committed.leader_epoch
         elif state.lowest_position is not None and self._settings.auto_offset_reset in (LATEST, BY_DURATION):

@@ -8,7 +8,7 @@ No I/O: the caller passes in the time.
 from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final, assert_never
 
 from client.group.poll_timer import PollTimer
@@ -113,6 +113,8 @@ class Identity:
     generation: int = -1
     member_id: str = ""
     group_instance_id: str | None = None
+    #: For `send_offsets`: the topic from which the consumer has last returned records. The consumer keeps it current.
+    topic_ids: Mapping[TopicPartition, Uuid] = field(default_factory=dict, compare=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True)

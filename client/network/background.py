@@ -62,6 +62,9 @@ class Job:
         await self._ended.wait()
 
     async def _attempt(self) -> None:
+        if asyncio.current_task() is not self._task:
+            # An eager task runs inside `start`, whose caller may be in the middle of a change.
+            await asyncio.sleep(0)
         self._has_begun = True
         await self._owner._watch_loop()
         try:

@@ -493,6 +493,9 @@ class Connection:
             self._update_writable()
 
     async def _reauthenticate(self) -> None:
+        if self._reauth_task is None:
+            # An eager task must not end before it is stored, or no later login would start.
+            await asyncio.sleep(0)
         credentials = self._settings.credentials
         assert credentials is not None
         try:

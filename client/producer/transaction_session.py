@@ -10,11 +10,11 @@ from contextlib import suppress
 from typing import Any, Final
 
 from client.errors import closed_error, disconnected, timed_out
-from client.group.coordinator import GROUP_KEY, TRANSACTION_KEY, CoordinatorAddress
+from client.group.coordinator import TRANSACTION_KEY, Coordinator, CoordinatorAddress
 from client.network.client import Cluster
 from client.network.retry import Deadline
 from client.producer.transactions import Phase, TransactionRequest, Transactions
-from cluster.errors import KafkaError
+from cluster.errors import ErrorCode, KafkaError
 from cluster.former_names import add_former_names
 from cluster.wire.messages.transactions import TxnOffsetCommitRequest
 from cluster.wire.schema import Request, Response
@@ -45,7 +45,7 @@ class TransactionSession:
         self._notify = notify
         self._coordinator = CoordinatorAddress(cluster, transactional_id, TRANSACTION_KEY)
         #: The id and coordinator of the group whose offsets were committed last.
-        self._group: tuple[str, CoordinatorAddress] | None = None
+        self._group: tuple[str, Coordinator] | None = None
         self._wake = asyncio.Event()
         self._changed = asyncio.Event()
         self._job = cluster.background.job(self._run, "producer transactions")
@@ -167,10 +167,23 @@ class TransactionSession:
         if self._transactions.on_response(response, self._clock.now_ms(), was_sent=was_sent):
             coordinator.invalidate()
         self._notify_waiters()
+        if isinstance(request, TxnOffsetCommitRequest):
+            await self._look_for_deleted_topics(request)
 
-    def _coordinator_of(self, group_id: str) -> CoordinatorAddress:
+    async def _look_for_deleted_topics(self, request: TxnOffsetCommitRequest) -> None:
+        """An unknown topic id is retried, unless the brokers agree that its topic is deleted."""
+        error = self._transactions.last_retriable_error
+        if error is not None and error.code is ErrorCode.UNKNOWN_TOPIC_ID:
+            topics = [(each.name, each.topic_id) for each in request.topics]
+            deadline = self._cluster.deadline(self._cluster.config.request_timeout_ms)
+            with suppress(KafkaError):
+                deleted = await self._coordinator_of(request.group_id).find_deleted(topics, deadline)
+                self._transactions.on_topics_deleted(deleted)
+                self._notify_waiters()
+
+    def _coordinator_of(self, group_id: str) -> Coordinator:
         if self._group is None or self._group[0] != group_id:
-            self._group = (group_id, CoordinatorAddress(self._cluster, group_id, GROUP_KEY))
+            self._group = (group_id, Coordinator(self._cluster, group_id))
         return self._group[1]
 
 

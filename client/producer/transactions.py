@@ -12,7 +12,7 @@ Source: KIP-98, KIP-360 (a new epoch after an error), KIP-447 (offsets of a grou
 """
 
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from enum import Enum, IntEnum, auto
 from typing import Final
@@ -24,7 +24,7 @@ from client.offsets import OffsetAndMetadata
 from client.producer.accumulator import ProducerId
 from cluster.errors import ErrorCode, KafkaError
 from cluster.former_names import add_former_names
-from cluster.ids import TopicPartition
+from cluster.ids import ZERO_UUID, TopicPartition, Uuid
 from cluster.wire.messages.transactions import (
     AddOffsetsToTxnRequest,
     AddOffsetsToTxnResponse,
@@ -53,9 +53,11 @@ _VERSION_MAX: Final[Mapping[type[TransactionRequest], tuple[int, int]]] = {
     InitProducerIdRequest: (5, 5),
     AddPartitionsToTxnRequest: (3, 3),
     AddOffsetsToTxnRequest: (4, 4),
-    TxnOffsetCommitRequest: (4, 5),
+    TxnOffsetCommitRequest: (4, 6),
     EndTxnRequest: (4, 5),
 }
+#: The last version of TxnOffsetCommit that identifies topics by name.
+_OFFSETS_VERSION_WITH_NAMES: Final = 5
 #: The backoff after CONCURRENT_TRANSACTIONS. It is short because the previous transaction completes quickly.
 CONCURRENT_TXN_BACKOFF_MS: Final = 20
 
@@ -104,12 +106,14 @@ class OffsetsToSend:
     all.
     """
 
-    __slots__ = ("group", "is_done", "is_group_added", "offsets")
+    __slots__ = ("group", "is_done", "is_group_added", "offsets", "topic_ids")
 
     def __init__(self, group: Identity, offsets: Mapping[TopicPartition, OffsetAndMetadata]) -> None:
         self.group = group
         #: The offsets that the coordinator has not accepted yet.
         self.offsets = dict(offsets)
+        #: The topic in which each offset is meant, or zero for any topic of that name.
+        self.topic_ids = {partition: group.topic_ids.get(partition, ZERO_UUID) for partition in offsets}
         #: Whether the group was added to the transaction.
         self.is_group_added = False
         self.is_done = not offsets
@@ -313,7 +317,10 @@ class Transactions:
 
     def version_max(self, request: TransactionRequest) -> int:
         """Return the highest version of `request` that matches the transaction's protocol version."""
-        return _VERSION_MAX[type(request)][self.version >= IMPLICIT_ADD_VERSION]
+        version = _VERSION_MAX[type(request)][self.version >= IMPLICIT_ADD_VERSION]
+        if isinstance(request, TxnOffsetCommitRequest) and request.topics[0].topic_id == ZERO_UUID:
+            return min(version, _OFFSETS_VERSION_WITH_NAMES)
+        return version
 
     def _next(self, is_drained: bool) -> TransactionRequest | None:
         if self.phase is Phase.IDLE:
@@ -376,6 +383,12 @@ class Transactions:
 
     def _commit_offsets(self, pending: OffsetsToSend) -> TxnOffsetCommitRequest:
         producer = self._require_producer()
+        topics: dict[tuple[str, Uuid], list[TxnOffsetCommitRequestPartition]] = {}
+        for partition, offset in sorted(pending.offsets.items()):
+            topic_id = pending.topic_ids[partition] if self.version >= IMPLICIT_ADD_VERSION else ZERO_UUID
+            topics.setdefault((partition.topic, topic_id), []).append(_offset_to_commit(partition.partition, offset))
+        # A request has either ids or names, so the offsets without an id follow in the next one.
+        topics = {key: each for key, each in topics.items() if key[1] != ZERO_UUID} or topics
         return TxnOffsetCommitRequest(
             transactional_id=self._settings.transactional_id,
             group_id=pending.group.group_id,
@@ -385,13 +398,8 @@ class Transactions:
             member_id=pending.group.member_id,
             group_instance_id=pending.group.group_instance_id,
             topics=[
-                TxnOffsetCommitRequestTopic(
-                    name=name,
-                    partitions=[
-                        _offset_to_commit(number, pending.offsets[TopicPartition(name, number)]) for number in numbers
-                    ],
-                )
-                for name, numbers in by_topic(pending.offsets)
+                TxnOffsetCommitRequestTopic(name=name, topic_id=topic_id, partitions=partitions)
+                for (name, topic_id), partitions in topics.items()
             ],
         )
 
@@ -414,8 +422,8 @@ class Transactions:
         severity = _severity(request, worst)
         if was_sent:
             self._track_unknown_outcome(request, answer, worst, severity)
-        if isinstance(answer, TxnOffsetCommitResponse):
-            self._on_offsets(answer)
+        if isinstance(request, TxnOffsetCommitRequest) and isinstance(answer, TxnOffsetCommitResponse):
+            self._on_offsets(request, answer)
         if severity is _Severity.NONE:
             self.last_retriable_error = None
             self._on_success(request, answer)
@@ -487,21 +495,43 @@ class Transactions:
                     self._needs_new_epoch = False
                 self._finish()
 
-    def _on_offsets(self, response: TxnOffsetCommitResponse) -> None:
+    def _on_offsets(self, request: TxnOffsetCommitRequest, response: TxnOffsetCommitResponse) -> None:
         if not self._offsets:
             return
-        pending = self._offsets[0]
-        for topic in response.topics:
-            for entry in topic.partitions:
-                if entry.error_code == ErrorCode.NONE:
-                    pending.offsets.pop(TopicPartition(topic.name, entry.partition_index), None)
-        if not pending.offsets:
-            pending.is_done = True
-            self._offsets.popleft()
-        elif all(entry.error_code == ErrorCode.NONE for topic in response.topics for entry in topic.partitions):
+        pending, names = self._offsets[0], {topic.topic_id: topic.name for topic in request.topics}
+        codes = {
+            TopicPartition(topic.name or names.get(topic.topic_id, ""), entry.partition_index): entry.error_code
+            for topic in response.topics
+            for entry in topic.partitions
+        }
+        self._remove_offsets([partition for partition, code in codes.items() if code == ErrorCode.NONE])
+        sent = {(topic.name, entry.partition_index) for topic in request.topics for entry in topic.partitions}
+        if sent - codes.keys() and not any(codes.values()):
             self._mark_abortable(
                 failure(ErrorCode.UNKNOWN_SERVER_ERROR, pending.group.group_id, "the response is incomplete")
             )
+
+    def on_topics_deleted(self, topic_ids: Collection[Uuid]) -> None:
+        """Leave out the offsets in these topics. If there are no others, the transaction can only be aborted."""
+        if not self._offsets:
+            return
+        pending = self._offsets[0]
+        deleted = [partition for partition, topic_id in pending.topic_ids.items() if topic_id in topic_ids]
+        if len(deleted) < len(pending.topic_ids):
+            self._remove_offsets(deleted)
+        else:
+            # The coordinator may know nothing of this transaction, and would then refuse its commit as fatal.
+            self._mark_abortable(
+                failure(ErrorCode.UNKNOWN_TOPIC_ID, deleted[0].topic, "the topic that was read is deleted")
+            )
+
+    def _remove_offsets(self, partitions: Collection[TopicPartition]) -> None:
+        pending = self._offsets[0]
+        for partition in partitions:
+            pending.offsets.pop(partition, None)
+        if not pending.offsets:
+            pending.is_done = True
+            self._offsets.popleft()
 
     # State transitions.
 

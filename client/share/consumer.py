@@ -18,7 +18,7 @@ from client.serializers import AnyDeserializer, KeyT, ValueT
 from client.share.fetch_loop import ShareFetchLoop
 from client.share.membership import ShareMembership
 from client.share.record import ShareRecord
-from client.share.signals import StopSignals
+from client.signals import StopSignals
 from cluster.errors import KafkaError
 from cluster.ids import format_uuid
 

@@ -1,10 +1,11 @@
 """The blocking consumer. The loop prepares records, which the caller's thread takes one by one."""
 
+import signal
 import threading
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from functools import partial
 from types import TracebackType
-from typing import Final, Generic
+from typing import Any, Final, Generic
 
 from client.arguments import check_partitions, check_timeout
 from client.config import Setting, merge_settings
@@ -18,7 +19,7 @@ from client.consumer.subscription import (
     listener_error,
     maybe_await,
 )
-from client.consumer.workers import ThreadWorker, calling_thread
+from client.consumer.workers import calling_thread, raised
 from client.group.membership import Identity
 from client.serializers import AnyDeserializer, KeyT, ValueT
 from client.sync.facade import Facade, blocking, on_loop
@@ -78,23 +79,22 @@ class Consumer(Facade[consumer.Consumer[KeyT, ValueT]], Generic[KeyT, ValueT]):
     def __exit__(
         self, exc_type: type[BaseException] | None, exc: BaseException | None, traceback: TracebackType | None
     ) -> None:
-        if exc is not None:
-            self._doubt_last_records()
-        self.close()
-
-    def _doubt_last_records(self) -> None:
         if not self._is_inherited:
-            self._thread.call_soon(self._client._progress.on_failure)
+            self._thread.call_soon(partial(self._client._last.on_block_left, raised(exc)))
+        self.close()
 
     def close(self, *, timeout_ms: int = 30_000) -> None:
         """See `blumfeld.Consumer.close`."""
         check_timeout(timeout_ms)
         self._check_not_in_listener("close")
-        self._close(lambda inner: inner._close(calling_thread(), timeout_ms))
+        try:
+            self._close(lambda inner: inner._close(calling_thread(), timeout_ms))
+        finally:
+            self._client._signals.restore()
 
     def _close_dropped(self) -> None:
         # The program may still be working on the last records, and expects no call of its listener.
-        self._doubt_last_records()
+        self._thread.call_soon(partial(self._client._last.leave_out, "the consumer was dropped without `close`"))
         self._client._listener = RebalanceListener()
         self.close()
 
@@ -105,8 +105,20 @@ class Consumer(Facade[consumer.Consumer[KeyT, ValueT]], Generic[KeyT, ValueT]):
 
     def stop(self) -> None:
         """See `blumfeld.Consumer.stop`. Safe to call from any thread, and from a signal handler."""
-        self._inner._is_stopped = True
-        self.wakeup()
+        self._inner.stop()
+
+    @property
+    def is_stopped(self) -> bool:
+        """See `blumfeld.Consumer.is_stopped`."""
+        return self._inner.is_stopped
+
+    def stop_on(self, *signals: signal.Signals) -> None:
+        """See `blumfeld.Consumer.stop_on`."""
+        self._inner.stop_on(*signals)
+
+    def store_offsets(self, handled: ConsumerRecord[Any, Any] | consumer.Offsets) -> None:
+        """See `blumfeld.Consumer.store_offsets`."""
+        self._inner.store_offsets(handled)
 
     @property
     def assignment(self) -> frozenset[TopicPartition]:
@@ -150,17 +162,17 @@ class Consumer(Facade[consumer.Consumer[KeyT, ValueT]], Generic[KeyT, ValueT]):
     def poll(self, timeout_ms: int = 0, *, max_records: int | None = None) -> list[ConsumerRecord[KeyT, ValueT]]:
         """See `blumfeld.Consumer.poll`."""
         inner = self._inner
-        records_max = self._fill(inner, timeout_ms, max_records)
+        records_max = self._fill(timeout_ms, max_records, was_stopped=inner._is_stopped)
         try:
             return inner._ready.take(records_max)
         except BaseException:
             inner._ready.put_back()
             raise
 
-    def _fill(self, inner: consumer.Consumer[KeyT, ValueT], timeout_ms: int | None, max_records: int | None) -> int:
+    def _fill(self, timeout_ms: int | None, max_records: int | None, *, was_stopped: bool) -> int:
         self._check_not_in_listener("poll")
-        inner._progress.on_request(ThreadWorker(), inner._clock.now_ms())
-        return self._thread.wait(inner._fill(timeout_ms, max_records))
+        self._client._last.on_request(calling_thread())
+        return self._thread.wait(self._client._fill(timeout_ms, max_records, was_stopped=was_stopped))
 
     def getmany(
         self, timeout_ms: int = 0, *, max_records: int | None = None
@@ -185,7 +197,7 @@ class Consumer(Facade[consumer.Consumer[KeyT, ValueT]], Generic[KeyT, ValueT]):
                 ready.put_back()
                 raise
             try:
-                self._fill(inner, None, inner._config.max_poll_records * _POLLS_PER_ROUND_TRIP)
+                self._fill(None, inner._config.max_poll_records * _POLLS_PER_ROUND_TRIP, was_stopped=False)
             except ValueError:
                 if not inner._closed:
                     raise
@@ -197,6 +209,7 @@ class Consumer(Facade[consumer.Consumer[KeyT, ValueT]], Generic[KeyT, ValueT]):
             raise listener_error(method)
 
     seek = on_loop(consumer.Consumer.seek)
+    rewind = on_loop(consumer.Consumer.rewind)
     skip = on_loop(consumer.Consumer.skip)
     seek_to_beginning = on_loop(consumer.Consumer.seek_to_beginning)
     seek_to_end = on_loop(consumer.Consumer.seek_to_end)

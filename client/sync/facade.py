@@ -7,7 +7,7 @@ import threading
 import weakref
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
-from functools import cache
+from functools import cache, update_wrapper
 from types import TracebackType
 from typing import Any, Concatenate, Final, Generic, ParamSpec, Self, TypeVar
 
@@ -141,7 +141,7 @@ def blocking(
         self._thread.check_may_block(method.__name__)
         return self._thread.wait(method(inner, *args, **kwargs))
 
-    call.__name__, call.__doc__ = method.__name__, method.__doc__
+    update_wrapper(call, method, updated=())
     return call
 
 
@@ -152,7 +152,7 @@ def on_loop(method: Callable[Concatenate[InnerT, P], ResultT]) -> Callable[Conca
         inner = self._inner
         return self._thread.call(lambda: method(inner, *args, **kwargs))
 
-    call.__name__, call.__doc__ = method.__name__, method.__doc__
+    update_wrapper(call, method, updated=())
     return call
 
 

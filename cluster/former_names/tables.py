@@ -205,6 +205,7 @@ MOVED: Final = {
     "client.record_reader": "client.consumer.record_reader",
     "client.registry_target": "tools.registry_target",
     "client.retry": "client.network.retry",
+    "client.share.signals": "client.signals",
     "client.subscription": "client.consumer.subscription",
     "client.target": "tools.target",
     "client.transaction_session": "client.producer.transaction_session",

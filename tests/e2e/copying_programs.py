@@ -22,11 +22,15 @@ def service(settings, reading, topic, output):
             for record in await asyncio.wait_for(take(consumer), 60):
                 await asyncio.sleep(0.01)
                 await producer.send(output, record.value)
+                consumer.store_offsets(record)
                 print(record.offset, flush=True)
 
     @asynccontextmanager
     async def lifespan(_app):
-        async with Consumer(reading) as consumer, Producer(settings, linger_ms=60_000) as producer:
+        async with (
+            Consumer(reading, enable_auto_offset_store=False) as consumer,
+            Producer(settings, linger_ms=60_000) as producer,
+        ):
             consumer.subscribe(topic)
             worker = asyncio.create_task(copy(consumer, producer))
             yield
@@ -47,7 +51,7 @@ def script(settings, reading, topic, output):
         sync.Consumer(reading) as consumer,
         sync.Producer(settings, linger_ms=60_000) as producer,
     ):
-        signal.signal(signal.SIGTERM, lambda *_: consumer.stop())
+        consumer.stop_on(signal.SIGTERM)
         consumer.subscribe(topic)
         pool.submit(copy).result()
 

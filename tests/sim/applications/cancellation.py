@@ -1,8 +1,11 @@
-"""Cancels a call at a chosen await, in the task that makes the call, as `asyncio.timeout` does."""
+"""Cancels a call at a chosen await, or after a time in each of the ways in which programs do that."""
 
 import asyncio
 import types
+from contextlib import suppress
 from enum import Enum, auto
+
+import anyio
 
 
 class Cut(Exception):
@@ -49,3 +52,22 @@ def cancel_during(call, await_number, how):
         is_running = False
         for _ in range(requests):
             task.uncancel()
+
+
+async def by_timeout(work, time_s):
+    with suppress(TimeoutError):
+        async with asyncio.timeout(time_s):
+            await work()
+
+
+async def by_wait_for(work, time_s):
+    with suppress(TimeoutError):
+        await asyncio.wait_for(asyncio.create_task(work()), time_s)
+
+
+async def by_anyio(work, time_s):
+    with anyio.move_on_after(time_s):
+        await work()
+
+
+TIME_LIMITS = (by_timeout, by_wait_for, by_anyio)

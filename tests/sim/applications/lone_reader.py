@@ -84,9 +84,6 @@ class LoneReader(RebalanceListener):
     async def cancel_all(self):
         self.site.cancel_all()
 
-    async def close(self):
-        await self.consumer.close()
-
     async def check(self):
         assert {each: await self.consumer.position(each) for each in self.positions} == self.positions
         await self.check_commits(self.consumer)
@@ -113,7 +110,7 @@ class LoneReader(RebalanceListener):
                 await self.write()
                 with suppress(Cut):
                     await self.site.delegate(self.read)
-                await self.site.delegate(self.close)
+                await asyncio.wait_for(self.consumer.close(), 100)
                 self.committed = self.positions
         async with self.site.client(Consumer, group_id="workers") as other:
             await self.check_commits(other)

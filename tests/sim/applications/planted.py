@@ -8,11 +8,11 @@ from typing import NamedTuple
 from client import offsets
 from client.consumer.consumer import Consumer
 from client.consumer.fetcher import Fetcher
+from client.consumer.last_records import LastRecords
 from client.consumer.pending_commits import PendingCommits
 from client.consumer.progress import Progress
 from client.consumer.ready_records import ReadyRecords
-from client.consumer.waiting_tasks import handled_exceptions
-from client.consumer.workers import TaskWorker
+from client.consumer.workers import raised
 from client.group.reconciled import ConsumerProtocolMembership
 from client.group.session import GroupSession
 from client.network.background import Job
@@ -58,12 +58,10 @@ FAULTS = {
         Fault("a cancelled job stays dead", Job.start, " and not self._task.done()", ""),
     ],
     "readers": [
-        Fault("a cancelled worker is done", TaskWorker.is_interrupted, "return ", "return False and "),
-        Fault("close overlooks an exception", Progress.on_end, "worker.has_new_exception(closer)", "False"),
-        Fault("a task's result is handled", Progress.review, "worker is not self.worker and ", ""),
-        Fault("one worker speaks for all", Progress.on_request, "other.is_continued_by(worker)", "True"),
-        Fault("a helper task keeps its records", TaskWorker._holders, "task.done()", "False"),
-        Fault("a helper task hides an exception", handled_exceptions, "task.get_coro()", "None"),
+        Fault("a cancelled worker is done", LastRecords.on_end, "is_other and state is State.INTERRUPTED", "False"),
+        Fault("close overlooks an exception", LastRecords.on_end, "has_failed = ", "has_failed = False and "),
+        Fault("unmarked records are committed", Consumer._default_commit, "commit_stored", "commit_returned"),
+        Fault("a rewind stays in place", Consumer.rewind, "self._progress.rewind()", "pass"),
         Fault(
             "a pause forgets the records in hand", Consumer.pause, "paused = ", "self._ready.in_hand = (); paused = "
         ),
@@ -72,7 +70,6 @@ FAULTS = {
         Fault("a commit has no topic id", PendingCommits.add, "topic_id(partition)", "ZERO_UUID"),
     ],
     "lone_reader": [
-        Fault("a task that waits for close is at work", TaskWorker.has_finished, "task in closing", "False"),
         Fault("a poll keeps the loop", Consumer._fill_for, "await self._cluster.background.let_run()", "pass"),
         Fault(
             "a second pattern is ignored", GroupSession.subscribe_pattern, "_watcher = ", "_watcher = self._watcher or "
@@ -84,8 +81,12 @@ FAULTS = {
         Fault("paused records block fetches", Fetcher.fetchable, " if not state.paused)", ")"),
         Fault("a poll decompresses everything", Fetcher.take, "max(1, ", "max(2**40, "),
     ],
+    "jobs": [
+        Fault("a failure rewinds", LastRecords.warn_if_interrupted, "unfinished()", "rewind()"),
+        Fault("exit code 0 is a failure", raised, "error.code in (0, None)", "False"),
+        Fault("a caught cancellation holds records back", LastRecords.on_end, "elif is_other and ", "elif "),
+    ],
     "copiers": [
-        Fault("a committed transaction is repeated", Progress._repeat, "self.has_transactions", "False"),
         Fault("a former member sends offsets", Consumer.group_metadata.fget, "last_identity", "membership.identity"),
     ],
     "developer": [

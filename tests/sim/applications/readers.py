@@ -1,7 +1,8 @@
 """The members of a group, which come and go in each of the ways in which programs are written.
 
 No commit passes a record that was not handled, the group handles every record, and no record comes before the
-listener has finished with its partition.
+listener has finished with its partition. A member that marks its records may be cut short in any way. The others are
+cut short only in the ways that `close` can see.
 """
 
 import asyncio
@@ -9,7 +10,7 @@ from contextlib import suppress
 
 from client import Consumer, RebalanceListener
 from cluster.errors import KafkaError
-from tests.sim.applications.cancellation import Cut
+from tests.sim.applications.cancellation import Cut, by_anyio, by_timeout
 from tests.sim.applications.delegation import WAYS, directly, unseen
 from tests.sim.applications.site import GROUP, READING, WorkFailed
 from tests.sim.applications.source import Source
@@ -18,7 +19,9 @@ from tests.sim.applications.source import Source
 class Member(RebalanceListener):
     def __init__(self, group):
         self.group, self.site, self.rng = group, group.site, group.site.rng
-        self.consumer = self.site.client(Consumer, **self.site.draw(READING) | group.settings)
+        self.marks = self.rng.random() < 0.5
+        settings = self.site.draw(READING) | group.settings
+        self.consumer = self.site.client(Consumer, enable_auto_offset_store=not self.marks, **settings)
         self.consumer.subscribe("in", self)
         self.prepared, self.work_s = set(), self.rng.choice((0.03, 0.1))
         self.iterates = self.rng.random() < 0.5
@@ -46,7 +49,7 @@ class Member(RebalanceListener):
             taken = await site.call(request, 0.4)
         return [taken] if self.iterates else taken
 
-    async def work(self, ways, *, is_alone=True):
+    async def work(self, ways):
         """Each request for records is made in one of these ways."""
         site, consumer = self.site, self.consumer
         while not self.group.is_done and not site.chance(0.01):
@@ -57,16 +60,18 @@ class Member(RebalanceListener):
             except (Cut, TimeoutError, KafkaError):
                 await asyncio.sleep(0.02)
                 continue
-            assert {each[:2] for each in records} <= self.prepared or not is_alone, "a listener was cut short"
+            assert {each[:2] for each in records} <= self.prepared, "a listener was cut short"
             if consumer.assignment and site.chance(0.2):
                 consumer.pause(self.rng.choice(sorted(consumer.assignment)))
             for record in records:
                 if site.chance(0.5):
-                    await asyncio.sleep(2 if is_alone and site.chance(0.01) else self.work_s)
+                    await asyncio.sleep(2 if site.chance(0.01) else self.work_s)
                 if site.chance(0.02):
                     raise WorkFailed
                 self.group.handled.add(record.value)
-            if is_alone and site.chance(0.2):
+                if self.marks:
+                    consumer.store_offsets(record)
+            if site.chance(0.2):
                 await self.commit_or_leave(records)
 
     async def commit_or_leave(self, records):
@@ -91,23 +96,32 @@ class Member(RebalanceListener):
         try:
             await self.work(self.rng.choice(([directly], [unseen], WAYS)))
         finally:
-            await self.site.delegate(self.close)
+            await self.site.delegate(self.close, None if self.marks else directly)
 
     async def close(self):
         await self.site.call(self.consumer.close())
 
     async def in_lifespan(self):
-        """The block holds tasks, which are cancelled and may be started again."""
-        site, count, ways = self.site, self.rng.choice((1, 1, 2)), self.rng.choice(([directly], WAYS))
+        """The block holds a task, which is cancelled and may be started again."""
+        ways = self.rng.choice(([directly], WAYS)) if self.marks else [directly]
         async with self.consumer:
             for _ in range(self.rng.randint(1, 3)):
-                tasks = [asyncio.create_task(self.work(ways, is_alone=count == 1)) for _ in range(count)]
-                await asyncio.wait(tasks, timeout=self.rng.uniform(0.2, 1.5) if site.is_storm else None)
-                for task in tasks:
-                    task.cancel()
-                for outcome in await asyncio.gather(*tasks, return_exceptions=True):
-                    if not isinstance(outcome, WorkFailed | asyncio.CancelledError | None):
-                        raise outcome
+                self.consumer.rewind()
+                task = asyncio.create_task(self.work(ways))
+                await asyncio.wait([task], timeout=self.rng.uniform(0.2, 1.5) if self.site.is_storm else None)
+                task.cancel()
+                (outcome,) = await asyncio.gather(task, return_exceptions=True)
+                if not isinstance(outcome, WorkFailed | asyncio.CancelledError | None):
+                    raise outcome
+
+    async def for_a_time(self):
+        """The consumer sees nothing of the time limit."""
+        async with self.consumer:
+            with suppress(WorkFailed):
+                time_s = self.rng.uniform(0.2, 1.5) if self.site.is_storm else None
+                await self.rng.choice((by_timeout, by_anyio))(lambda: self.work([directly]), time_s)
+            if not self.marks:
+                self.consumer.rewind()
 
 
 class Group:
@@ -120,7 +134,9 @@ class Group:
         while not self.is_done:
             member = Member(self)
             with suppress(WorkFailed, Cut):
-                await self.site.rng.choice((member.in_block, member.with_finally, member.in_lifespan))()
+                await self.site.rng.choice(
+                    (member.in_block, member.with_finally, member.in_lifespan, member.for_a_time)
+                )()
 
     async def audit(self):
         async with self.site.client(Consumer, group_id="workers") as auditor:

@@ -2,6 +2,7 @@
 
 from tests.sim.applications.copiers import copiers
 from tests.sim.applications.developer import developer
+from tests.sim.applications.jobs import jobs
 from tests.sim.applications.lone_reader import lone_reader
 from tests.sim.applications.outage import outage
 from tests.sim.applications.queue_workers import queue_workers
@@ -9,7 +10,7 @@ from tests.sim.applications.readers import readers
 from tests.sim.applications.site import Site
 from tests.sim.applications.writer import writer
 
-_ROUND = [writer, readers, lone_reader, developer, writer, readers, copiers, queue_workers]
+_ROUND = [writer, readers, lone_reader, developer, writer, readers, copiers, queue_workers, jobs]
 #: The gate runs the first ten seeds.
 _TURNS = [*_ROUND, outage, *_ROUND, *_ROUND]
 

@@ -4,6 +4,7 @@ The subject is the client. So most clusters have one node, and nothing observes 
 """
 
 import asyncio
+import sys
 from dataclasses import replace
 from random import Random
 
@@ -15,6 +16,7 @@ from tests.sim.applications.cancellation import Cancellation, cancel_during
 from tests.sim.applications.delegation import WAYS
 from tests.sim.host import SimClock, SimRng
 from tests.sim.invariants import Observer
+from tests.sim.loop import PROCESS
 from tests.sim.run import run_story
 from tests.sim.scenario import draw
 from tests.sim.wire import Weather
@@ -101,6 +103,17 @@ class Site:
         self.is_storm = True
         self._process = self.loop.new_process("application", "application")
         self._spared = set()
+        if self.rng.random() < 0.5 and sys.version_info >= (3, 12):
+            self._start_tasks_eagerly()
+
+    def _start_tasks_eagerly(self):
+        """Give the application, and not the nodes, the effect of `asyncio.eager_task_factory`."""
+        create = self.loop.get_task_factory()
+        self.loop.set_task_factory(
+            lambda loop, work, **options: create(
+                loop, work, **options | {"eager_start": PROCESS.get() is self._process}
+            )
+        )
 
     def run(self, application):
         async def main():

@@ -14,7 +14,6 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.wire.messages.groups import HEARTBEAT, JOIN_GROUP, LEAVE_GROUP, HeartbeatResponse, JoinGroupResponse
 from cluster.wire.messages.offsets import OFFSET_COMMIT, OFFSET_FETCH
-from tests.sim.applications.delegation import unseen
 from tests.unit.client.consumer.test_consumer import fill
 from tests.unit.client.fake_cluster import FakeCluster, InjectedFault
 
@@ -418,49 +417,5 @@ def test_without_a_committed_offset_records_are_reread_from_where_reading_began(
             fill(fake.topics["orders"].logs[1], "i")
             consumer.seek_to_committed()
             assert [await consumer.position(each) for each in (A, B)] == [3, 3]
-
-    run(scenario)
-
-
-@pytest.mark.parametrize("has_second_worker", [False, True])
-def test_a_failed_worker_leaves_only_the_records_that_it_has_not_committed(has_second_worker: bool) -> None:
-    async def scenario(fake: FakeCluster) -> None:
-        async def work() -> None:
-            assert len(await consumer.poll(10_000)) == 3
-            if has_second_worker:
-                await unseen(ask, lambda work: asyncio.create_task(work()))
-            await consumer.commit({A: 2})
-            raise LookupError
-
-        async def ask() -> None:
-            await consumer.poll()
-
-        async with Consumer(settings(fake)) as consumer:
-            consumer.assign([A])
-            with pytest.raises(LookupError):
-                await asyncio.create_task(work())
-            assert await consumer.position(A) == 2
-        assert fake.groups.groups["billing"].committed[A][0] == 2
-
-    run(scenario)
-
-
-@pytest.mark.parametrize(("committed", "position"), [(None, 1), (0, 1), (2, 2)])
-def test_a_failed_worker_leaves_its_last_record_unless_another_client_has_committed_it(committed, position) -> None:
-    async def scenario(fake: FakeCluster) -> None:
-        async def work() -> None:
-            for _ in range(2):
-                await anext(consumer)
-            if committed is not None:
-                async with Consumer(settings(fake)) as other:
-                    await other.commit({A: committed})
-            raise LookupError
-
-        async with Consumer(settings(fake, enable_auto_commit=False)) as consumer:
-            consumer.assign([A])
-            assert consumer.group_metadata
-            with pytest.raises(LookupError):
-                await asyncio.create_task(work())
-            assert await consumer.position(A) == position
 
     run(scenario)

@@ -1,5 +1,7 @@
 """The blocking consumer: listeners, deserializers, wrong arguments and warnings."""
 
+import inspect
+import signal
 import socket
 import threading
 import time
@@ -296,3 +298,30 @@ def test_a_pause_or_seek_doubles_no_record_that_another_thread_takes_meanwhile(f
             consumer.resume(ORDERS)
         taken += [next(consumer), next(consumer)]
         assert [record.value for record in taken] == [b"a", b"b", b"c", b"d"]
+
+
+@pytest.mark.parametrize(("has_ended", "offset"), [(False, 0), (True, 1)])
+def test_close_leaves_out_the_record_of_a_thread_that_is_still_running(fake, has_ended, offset):
+    produce(fake, b"a")
+    with ThreadPoolExecutor() as pool, sync.Consumer(settings(fake)) as consumer:
+        consumer.assign([ORDERS])
+        pool.submit(next, consumer).result()
+        if has_ended:
+            pool.shutdown()
+    assert committed_offset(fake) == offset
+
+
+def test_close_puts_the_former_signal_handler_back(fake):
+    former = signal.getsignal(signal.SIGTERM)
+    with sync.Consumer(settings(fake)) as consumer:
+        consumer.stop_on()
+        assert signal.getsignal(signal.SIGTERM) != former
+    assert signal.getsignal(signal.SIGTERM) == former
+
+
+@pytest.mark.parametrize("kind", [sync.Consumer, sync.Producer, sync.ShareConsumer, sync.Admin])
+def test_blocking_methods_show_their_real_arguments(kind):
+    for name, method in inspect.getmembers(kind, inspect.isfunction):
+        if not name.startswith("_"):
+            assert "kwargs" not in inspect.signature(method).parameters, name
+            assert not inspect.iscoroutinefunction(method), name

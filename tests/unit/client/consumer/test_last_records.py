@@ -1,0 +1,233 @@
+"""What is committed when work is cut short, and which warning the program gets."""
+
+import asyncio
+import signal
+import sys
+from contextlib import nullcontext, suppress
+
+import pytest
+
+from client import Consumer
+from cluster.config.values import ConfigError
+from tests.unit.client.consumer.test_group_consumer import A, B, run, settings
+
+LEFT_OUT, INCLUDED, GOES_ON = "are not committed", "are committed, although", "call rewind() before the next poll"
+
+
+def committed(fake):
+    group = fake.groups.groups.get("billing")
+    return group.committed[A][0] if group and A in group.committed else None
+
+
+async def read(consumer):
+    assert len(await consumer.poll(10_000)) == 3
+
+
+async def fail(consumer):
+    await read(consumer)
+    raise LookupError
+
+
+async def exit_normally(consumer):
+    await read(consumer)
+    sys.exit(0)
+
+
+async def exit_with_an_error(consumer):
+    await read(consumer)
+    sys.exit(1)
+
+
+async def exit_in_a_handler(consumer):
+    try:
+        await fail(consumer)
+    except LookupError:
+        sys.exit(0)
+
+
+async def commit_and_exit(consumer):
+    await read(consumer)
+    await consumer.commit()
+    sys.exit(0)
+
+
+async def read_in_a_task(consumer):
+    await asyncio.create_task(read(consumer))
+
+
+async def fail_in_a_task(consumer):
+    await asyncio.gather(fail(consumer), return_exceptions=True)
+
+
+async def poll_after_a_failed_task(consumer):
+    await fail_in_a_task(consumer)
+    assert await consumer.poll() == []
+
+
+async def commit_after_a_failed_task(consumer):
+    await fail_in_a_task(consumer)
+    await consumer.commit()
+
+
+async def rewind_after_a_failed_task(consumer):
+    await fail_in_a_task(consumer)
+    consumer.rewind()
+    await read(consumer)
+
+
+async def start_slow_task(consumer):
+    async def work():
+        await asyncio.wait_for(consumer.poll(10_000), 20)
+        has_records.set()
+        with suppress(asyncio.CancelledError):
+            await asyncio.Event().wait()
+
+    has_records = asyncio.Event()
+    task = asyncio.create_task(work())
+    await has_records.wait()
+    return task
+
+
+async def cancel_a_task(consumer):
+    (task := await start_slow_task(consumer)).cancel()
+    await task
+
+
+async def overtake_and_cancel_a_task(consumer):
+    task = await start_slow_task(consumer)
+    await consumer.poll()
+    task.cancel()
+    await task
+
+
+async def get_records_from_a_task(consumer):
+    async def take():
+        return await consumer.poll(10_000)
+
+    await asyncio.create_task(take())
+
+
+async def commit_a_part_and_fail(consumer):
+    await read(consumer)
+    await consumer.commit({A: 2})
+    raise LookupError
+
+
+@pytest.mark.parametrize("has_block", [False, True])
+@pytest.mark.parametrize(
+    ("program", "offset", "warnings"),
+    [
+        (read, 3, []),
+        (fail, 0, [LEFT_OUT]),
+        (exit_normally, 3, [INCLUDED]),
+        (exit_with_an_error, 0, [LEFT_OUT]),
+        (exit_in_a_handler, 0, [LEFT_OUT]),
+        (commit_and_exit, 3, []),
+        (read_in_a_task, 3, []),
+        (fail_in_a_task, 0, [LEFT_OUT]),
+        (poll_after_a_failed_task, 3, [GOES_ON]),
+        (commit_after_a_failed_task, 3, [GOES_ON]),
+        (rewind_after_a_failed_task, 3, []),
+        (start_slow_task, 0, [LEFT_OUT]),
+        (cancel_a_task, 0, [LEFT_OUT]),
+        (overtake_and_cancel_a_task, 3, ["while another may still work", GOES_ON]),
+        (get_records_from_a_task, 3, [INCLUDED]),
+        (commit_a_part_and_fail, 2, [LEFT_OUT]),
+    ],
+)
+def test_a_program_commits_and_is_warned_as_the_manual_says(caplog, program, offset, warnings, has_block):
+    async def scenario(fake):
+        consumer = Consumer(settings(fake))
+        consumer.assign([A])
+        with suppress(LookupError, SystemExit):
+            async with consumer if has_block else nullcontext():
+                try:
+                    await program(consumer)
+                finally:
+                    if not has_block:
+                        await consumer.close()
+        assert committed(fake) == offset
+
+    run(scenario)
+    lines = [each.message for each in caplog.records if each.name == "blumfeld.client"]
+    assert all(part in line for part, line in zip(warnings, lines, strict=True))
+
+
+def test_a_worker_that_has_ended_after_stop_is_committed_during_an_exception():
+    async def scenario(fake):
+        consumer = Consumer(settings(fake))
+        consumer.assign([A])
+        await read_in_a_task(consumer)
+        try:
+            raise LookupError
+        except LookupError:
+            consumer.stop()
+            await consumer.close()
+        assert committed(fake) == 3
+
+    run(scenario)
+
+
+def test_only_marked_records_are_committed_and_the_others_can_be_read_again():
+    async def scenario(fake):
+        async with Consumer(settings(fake, enable_auto_offset_store=False, auto_commit_interval_ms=0)) as consumer:
+            consumer.assign([A])
+            records = await consumer.poll(10_000)
+            await consumer.commit()
+            assert committed(fake) is None
+            consumer.store_offsets(records[0])
+            await consumer.commit()
+            assert committed(fake) == 1
+            consumer.rewind()
+            assert await consumer.poll(10_000) == records[1:]
+            await consumer.poll()
+            consumer.store_offsets({A: 2})
+        assert committed(fake) == 2
+
+    run(scenario)
+
+
+@pytest.mark.parametrize(("change", "offset"), [("commit", 2), ("seek", None), ("assign", None)])
+def test_a_mark_ends_with_a_named_commit_a_seek_back_and_its_assignment(change, offset):
+    async def scenario(fake):
+        async with Consumer(settings(fake, enable_auto_offset_store=False)) as consumer:
+            consumer.assign([A])
+            consumer.store_offsets(record := await anext(consumer))
+            if change == "commit":
+                await consumer.commit({A: 2})
+            elif change == "seek":
+                consumer.seek(A, 0)
+            else:
+                consumer.assign([B])
+                consumer.store_offsets(record)
+                consumer.assign([A])
+        assert committed(fake) == offset
+
+    run(scenario)
+
+
+def test_a_mark_that_would_have_no_effect_is_refused():
+    config = {"bootstrap.servers": "127.0.0.1:1", "group.id": "billing"}
+    with pytest.raises(ConfigError, match=r"enable\.auto\.offset\.store=false"):
+        Consumer(config).store_offsets({A: 1})
+    with pytest.raises(TypeError, match="a record, or a dict"):
+        Consumer(config, enable_auto_offset_store=False).store_offsets(1)
+
+
+def test_a_signal_ends_all_waiting_tasks():
+    async def scenario(fake):
+        async def wait(iterates):
+            return [each async for each in consumer] if iterates else await consumer.poll(60_000)
+
+        async with Consumer(settings(fake, auto_offset_reset="latest")) as consumer:
+            consumer.assign([A])
+            consumer.stop_on(signal.SIGTERM, signal.SIGUSR1)
+            waiting = asyncio.gather(*(wait(number % 2) for number in range(50)))
+            await consumer.position(A)
+            signal.raise_signal(signal.SIGUSR1)
+            assert await waiting == [[]] * 50
+            assert consumer.is_stopped
+
+    former = signal.getsignal(signal.SIGTERM)
+    run(scenario)
+    assert signal.getsignal(signal.SIGTERM) == former
