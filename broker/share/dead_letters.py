@@ -43,6 +43,9 @@ _BYTES_MAX: Final = 256 * 1024
 _TIMEOUT_MS: Final = 5000
 _PRODUCE_VERSION: Final = 11
 _ACKS_ALL: Final = -1
+_SIZE_ERRORS: Final = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
+#: One record of a batch can cause these errors, as one without a key does in a compacted topic.
+_RECORD_ERRORS: Final = (*_SIZE_ERRORS, ErrorCode.INVALID_RECORD)
 
 
 class _DeadLetter(NamedTuple):
@@ -68,6 +71,7 @@ class DeadLetterWriter:
         """Write some of the first records of `pending`, and return the offsets that need no further attempt.
 
         As in Kafka, a failure that a retry cannot fix is logged, and the records are archived without a dead letter.
+        If the topic refuses a record, only that one is.
         """
         try:
             topic = await self._find_topic(settings.dead_letter_topic)
@@ -77,12 +81,14 @@ class DeadLetterWriter:
             await blocked.job.wait()
             return []
         except KafkaError as error:
-            outcome = "will retry" if error.code.retriable else "archives them without a dead letter"
+            failed = pending[:1] if error.code in _RECORD_ERRORS else pending
+            which = f"offset {failed[0].offset}" if len(failed) == 1 else "them"
+            outcome = "will retry" if error.code.retriable else f"archives {which} without a dead letter"
             self._warnings.warn(
                 f"share group {group_id!r} cannot write given-up records of {source.topic}-{source.partition} to its "
                 f"dead-letter topic {settings.dead_letter_topic!r}, and {outcome}: {error}"
             )
-            return [] if error.code.retriable else [each.offset for each in pending]
+            return [] if error.code.retriable else [each.offset for each in failed]
 
     async def _find_topic(self, name: str) -> TopicImage:
         """Return the topic, after creating it if that is allowed. Raises KafkaError."""
@@ -170,11 +176,11 @@ class DeadLetterWriter:
             first = letters[0]
             if code is ErrorCode.NONE:
                 return [letter.offset for letter in letters]
-            if code not in (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE):
+            if code not in _RECORD_ERRORS:
                 raise KafkaError(code)
             if len(letters) > 1:
                 letters = letters[: len(letters) // 2]
-            elif (bare := _without_copy(first.record)) != first.record:
+            elif code in _SIZE_ERRORS and (bare := _without_copy(first.record)) != first.record:
                 letters = [first._replace(record=bare)]
             else:
                 raise KafkaError(code)

@@ -165,6 +165,7 @@ class SharePartition:
             raise KafkaError(_error_for_members(ErrorCode(stored.error_code)))
         self._state_epoch, self._create_timestamp = stored.state_epoch, stored.create_timestamp
         settings = self._services.defaults.for_group(self._services.images.image, self.group_id)
+        end_offset = end_of_earlier_epoch(self.partition, self.leader_epoch, stored.written_epoch)
         if stored.start_offset > NO_START_OFFSET:
             clock = self._services.clock
             window = DeliveryWindow(
@@ -175,26 +176,25 @@ class SharePartition:
                 now_ms=clock.now_ms(),
                 wall_ms=self._services.expiry_wall_ms(clock.wall_ms()),
             )
-            end_offset = self._end_of_earlier_epoch(stored.written_epoch)
-            if end_offset is None or window.end_offset <= end_offset:
+            if end_offset is not None and window.end_offset > end_offset:
+                code = await self._truncate(stored, end_offset, settings)
+            elif stored.written_epoch < 0 and window.end_offset <= self.partition.high_watermark:
+                # Store this epoch, so that the next leader can compare. If that fails, the next change does it.
+                await self._write(self._changes_of(window))
                 return window
-            code = await self._truncate(stored, end_offset, settings)
+            else:
+                return window
         else:
             # Differs from Kafka, which stores the first start offset with the first acknowledgement. After a failover
             # before that, `latest` would skip records.
-            code = await self._write(self._changes_of(DeliveryWindow(settings, self._reset_offset(settings))))
+            start_offset = self._reset_offset(settings)
+            if settings.offset_reset == "latest" and stored.subscribed_offset >= 0:
+                start_offset = min(start_offset if end_offset is None else end_offset, stored.subscribed_offset)
+            code = await self._write(self._changes_of(DeliveryWindow(settings, start_offset)))
         if code:
             raise KafkaError(_error_for_members(code))
         # Read it back, as an earlier attempt that timed out may have stored another offset.
         return await self._read_window()
-
-    def _end_of_earlier_epoch(self, epoch: int) -> int | None:
-        """Return where an earlier leader epoch ends in this log, or None for any other epoch. Raises KafkaError."""
-        if not 0 <= epoch < self.leader_epoch:
-            return None
-        own_start_offset = self.partition.leading(self.leader_epoch).role.epoch_start_offset
-        end_offset = self.partition.tiers.end_offset_for_epoch(epoch).end_offset
-        return own_start_offset if end_offset < 0 else end_offset
 
     async def _truncate(self, stored: ReadStateResult, end_offset: int, settings: DeliverySettings) -> ErrorCode:
         """Store the state without the offsets from `end_offset` on, whose records the log has lost.
@@ -490,6 +490,15 @@ class SharePartition:
             self._after_change()
             await self._services.clock.sleep_ms(0 if done else _BACKOFF_MS)
         self._is_dead_lettering = False
+
+
+def end_of_earlier_epoch(partition: Partition, leader_epoch: int, epoch: int) -> int | None:
+    """Return where an epoch before `leader_epoch` ends in the log, or None for any other epoch. Raises KafkaError."""
+    if not 0 <= epoch < leader_epoch:
+        return None
+    own_start_offset = partition.leading(leader_epoch).role.epoch_start_offset
+    end_offset = partition.tiers.end_offset_for_epoch(epoch).end_offset
+    return own_start_offset if end_offset < 0 else end_offset
 
 
 def _error_for_members(code: ErrorCode) -> ErrorCode:

@@ -52,14 +52,16 @@ class ShareGroupsApi:
             return ShareGroupHeartbeatResponse(error_code=ErrorCode.UNSUPPORTED_VERSION)
         try:
             _check_heartbeat(request)
-            response, is_unsettled = await self._submit_heartbeat(request, context)
+            response, is_unsettled, needs_comparison = await self._submit_heartbeat(request, context)
         except KafkaError as error:
             return ShareGroupHeartbeatResponse(error_code=error.code, error_message=error.message or None)
+        if needs_comparison:
+            self._sync.compare_soon(request.group_id)
         if is_unsettled:
             # If this fails, the first response is still valid, and the next heartbeat tries again.
             with suppress(KafkaError):
                 await self._sync.settle(request.group_id)
-                response, _ = await self._submit_heartbeat(request, context)
+                response = (await self._submit_heartbeat(request, context)).response
         return response
 
     async def _submit_heartbeat(self, request: ShareGroupHeartbeatRequest, context: RequestContext) -> HeartbeatResult:

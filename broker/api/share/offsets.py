@@ -72,7 +72,7 @@ class ShareOffsetsApi:
             if image.partition(topic_id, number) is not None
         ]
         summaries = await self._state.summarize(query.group_id, keys)
-        started = [key for key in keys if not summaries[key].error_code and summaries[key].start_offset >= 0]
+        started = {key: it.written_epoch for key, it in summaries.items() if not it.error_code and it.start_offset >= 0}
         leaders = await self._state.ask_leaders(query.group_id, started)
         return [
             ShareOffsetsTopic(
@@ -96,6 +96,8 @@ class ShareOffsetsApi:
             if error.code is ErrorCode.GROUP_ID_NOT_FOUND:
                 return ()
             raise
+        if snapshot.needs_comparison:
+            self._sync.compare_soon(group_id)
         topics = self._images.image.topics
         return [
             ShareOffsetsQueryTopic(topic_name=topics[topic_id].name, partitions=numbers)
@@ -184,6 +186,8 @@ def _described_partition(
     )
     if leader is not None and not leader.error_code:
         incomplete = leader.high_watermark - summary.start_offset - max(summary.delivery_complete_count, 0)
+        # After a truncation, the stored state counts offsets that now have other records.
+        incomplete = max(incomplete, leader.newer_count)
         described.lag = max(min(incomplete, leader.high_watermark - leader.log_start_offset), 0)
         if include_counts:
             described.counts = ShareCounts(

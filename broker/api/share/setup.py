@@ -74,7 +74,7 @@ class ShareGroups:
         share_sessions = sessions.ShareSessions(
             replicas=replicas, services=services, sessions_max=properties.integer("group.share.max.share.sessions")
         )
-        sync = ShareStateSync(groups=groups, state=state, images=controller, clock=clock)
+        sync = ShareStateSync(groups=groups, state=state, images=controller, clock=clock, spawner=spawner)
         groups_api = ShareGroupsApi(groups=groups, sync=sync, images=controller, spawner=spawner)
         self.delete_group = groups_api.delete_group
         handlers = (

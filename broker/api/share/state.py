@@ -16,6 +16,7 @@ from broker.coordinator.runtime import Coordinator
 from broker.coordinator.share_state.shard import SharePartitionKey, ShareStateShard
 from broker.requests.registry import serves
 from broker.requests.responses import HandlerResult, RequestContext
+from broker.share.partition import end_of_earlier_epoch
 from broker.share.sessions import ShareSessions
 from cluster.errors import KafkaError
 from cluster.ids import TopicIdPartition
@@ -102,7 +103,9 @@ class SharePartitionsApi:
                 messages.LeaderTopicResult(
                     topic_id=topic.topic_id,
                     partitions=[
-                        self._describe(request.group_id, TopicIdPartition(topic.topic_id, part.partition))
+                        self._describe(
+                            request.group_id, TopicIdPartition(topic.topic_id, part.partition), part.written_epoch
+                        )
                         for part in topic.partitions
                     ],
                 )
@@ -110,9 +113,11 @@ class SharePartitionsApi:
             ]
         )
 
-    def _describe(self, group_id: str, key: TopicIdPartition) -> messages.LeaderResult:
+    def _describe(self, group_id: str, key: TopicIdPartition, written_epoch: int) -> messages.LeaderResult:
         try:
             partition = self._sessions.led_partition(key)
+            leader_epoch = partition.leading().role.leader_epoch
+            end_offset = end_of_earlier_epoch(partition, leader_epoch, written_epoch)
         except KafkaError as error:
             return messages.LeaderResult(partition=key.partition, error_code=error.code)
         share = self._sessions.find(group_id, key)
@@ -121,4 +126,6 @@ class SharePartitionsApi:
             log_start_offset=partition.tiers.start_offset,
             high_watermark=partition.high_watermark,
             held_count=0 if share is None or share.window is None else share.window.held_count,
+            leader_epoch=leader_epoch,
+            newer_count=0 if end_offset is None else max(partition.high_watermark - end_offset, 0),
         )

@@ -1,11 +1,13 @@
 """Keeps the share coordinator's state in step with the topics of a share group. See `groups.share.topics`.
 
-The operations of one group run one at a time, so that a deletion cannot overtake an initialization.
+The operations of one group run one at a time, so that a deletion cannot overtake an initialization. The group's log
+and the share coordinator's can each lose their end, so neither is trusted to say what the other has.
 """
 
 import asyncio
+import logging
 from collections.abc import AsyncIterator, Callable, Collection, Mapping
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from typing import Any, Final
 from weakref import WeakValueDictionary
 
@@ -18,7 +20,11 @@ from broker.coordinator.share_state.client import ShareStateClient
 from broker.metadata.cluster_view import Images
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, Uuid
-from cluster.seams import Clock
+from cluster.metadata.topic_names import SHARE_GROUP_STATE
+from cluster.seams import Clock, Spawner
+from cluster.wire.messages.share_state import NO_START_OFFSET
+
+log = logging.getLogger(__name__)
 
 #: An operation that has waited this long for earlier ones fails, as they are probably failing too.
 _QUEUE_MS_MAX: Final = 2500
@@ -48,11 +54,15 @@ class _FutureWaiter:
 class ShareStateSync:
     """The methods raise KafkaError if the group coordinator rejects them."""
 
-    def __init__(self, *, groups: GroupCoordinator, state: ShareStateClient, images: Images, clock: Clock) -> None:
+    def __init__(
+        self, *, groups: GroupCoordinator, state: ShareStateClient, images: Images, clock: Clock, spawner: Spawner
+    ) -> None:
         self._groups = groups
         self._state = state
         self._images = images
         self._clock = clock
+        self._spawner = spawner
+        self._comparing: set[str] = set()
         #: A lock for each group, as long as an operation refers to it.
         self._locks = WeakValueDictionary[str, asyncio.Lock]()
 
@@ -71,20 +81,71 @@ class ShareStateSync:
     async def settle(self, group_id: str) -> None:
         """Try to finish the deletions and initializations that the group has begun."""
         async with self._exclusively(group_id):
-            topics, epoch = await self.topics(group_id)
+            topics, epoch, _ = await self.topics(group_id)
             await self._delete(group_id, topics.deleting)
-            await self._initialize(group_id, epoch, topics.start_offsets())
+            # An added partition starts at 0, unless it has state that the group has forgotten.
+            stored = await self._state_epochs(group_id, topics.added)
+            offsets = {
+                key: NO_START_OFFSET if stored.get(key) else offset
+                for key, offset in topics.start_offsets().items()
+                if key in stored or key not in topics.added
+            }
+            await self._initialize(group_id, epoch, offsets)
+
+    def compare_soon(self, group_id: str) -> None:
+        """Initialize the group's partitions again whose state is lost. No heartbeat waits for that."""
+
+        async def compare() -> None:
+            # After a failure, the group still needs the comparison.
+            with suppress(KafkaError):
+                await self._compare(group_id)
+            self._comparing.remove(group_id)
+
+        if group_id not in self._comparing:
+            self._comparing.add(group_id)
+            self._spawner.spawn(compare(), "comparison of a share group's state")
+
+    async def _compare(self, group_id: str) -> None:
+        state_topic = self._images.image.topic(SHARE_GROUP_STATE)
+        keys = (await self.topics(group_id)).topics.initialized
+        stored = await self._state_epochs(group_id, keys)
+        if missing := [key for key in stored if not stored[key]]:
+            await self._initialize_again(group_id, missing)
+        elif len(stored) == len(keys):
+            await self.submit(group_id, lambda shard, _, waiter: shard.share.on_compared(group_id, state_topic, waiter))
+
+    async def _initialize_again(self, group_id: str, missing: Collection[TopicIdPartition]) -> None:
+        async with self._exclusively(group_id):
+            # A deletion may have run since the first look.
+            keys = (await self.topics(group_id)).topics.initialized.intersection(missing)
+            if lost := [key for key, epoch in (await self._state_epochs(group_id, keys)).items() if not epoch]:
+                await self._finish(group_id, lambda topics: topics.initialize_again(lost))
+                log.warning(
+                    "share group %r: %s has lost the state of %d of its partitions, which start again at their first "
+                    "record. To start elsewhere, stop the workers, and use blumfeld group seek",
+                    group_id, SHARE_GROUP_STATE, len(lost),
+                )  # fmt: skip
+        await self.settle(group_id)
+
+    async def _state_epochs(self, group_id: str, keys: Collection[TopicIdPartition]) -> dict[TopicIdPartition, int]:
+        """Return 0 for a partition without state, and nothing for one whose coordinator does not respond."""
+        summaries = await self._state.summarize(group_id, sorted(keys))
+        return {key: each.state_epoch for key, each in summaries.items() if not each.error_code}
 
     async def set_start_offsets(
         self, group_id: str, offsets: Mapping[TopicIdPartition, int]
     ) -> dict[TopicIdPartition, ErrorCode]:
         """Replace the state of these partitions of an empty group, which is created if necessary."""
         async with self._exclusively(group_id):
-            topics, _ = await self._begin(group_id, lambda topics: topics, create=True)
+            topics = (await self._begin(group_id, lambda topics: topics, create=True)).topics
             if any((await self._delete(group_id, topics.deleting)).values()):
                 raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
-            _, epoch = await self._begin(group_id, lambda topics: topics.begin_initializing(offsets))
-            return await self._initialize(group_id, epoch, offsets)
+            stored = await self._state_epochs(group_id, offsets)
+            begun = await self._begin(
+                group_id, lambda topics: topics.begin_initializing(offsets), state_epoch=max(stored.values(), default=0)
+            )
+            codes = await self._initialize(group_id, begun.epoch, {key: offsets[key] for key in stored})
+            return dict.fromkeys(offsets, ErrorCode.COORDINATOR_NOT_AVAILABLE) | codes
 
     async def delete_topics(self, group_id: str, topic_ids: Collection[Uuid] | None) -> dict[Uuid, ErrorCode]:
         """Delete an empty group's state for these topics, or for all. Topics without state have no result."""
@@ -93,13 +154,17 @@ class ShareStateSync:
             return topics.begin_deleting(topics.topic_ids() if topic_ids is None else topic_ids)
 
         async with self._exclusively(group_id):
-            topics, _ = await self._begin(group_id, begin_deleting)
+            topics = (await self._begin(group_id, begin_deleting)).topics
             return await self._delete(group_id, topics.deleting)
 
-    async def _begin(self, group_id: str, change: TopicsChange, *, create: bool = False) -> TopicsSnapshot:
+    async def _begin(
+        self, group_id: str, change: TopicsChange, *, create: bool = False, state_epoch: int = 0
+    ) -> TopicsSnapshot:
         snapshot: TopicsSnapshot = await self.submit(
             group_id,
-            lambda shard, _now, waiter: shard.share.begin_admin_change(group_id, change, waiter, create=create),
+            lambda shard, _now, waiter: shard.share.begin_admin_change(
+                group_id, change, waiter, create=create, state_epoch=state_epoch
+            ),
         )
         return snapshot
 

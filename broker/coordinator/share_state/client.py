@@ -70,8 +70,16 @@ class ShareStateClient:
     async def initialize(
         self, group_id: str, state_epoch: int, start_offsets: Mapping[TopicIdPartition, int]
     ) -> dict[TopicIdPartition, StateResult]:
+        """The state also gets the end of each log, if its leader responds, to be compared with the log later."""
+        leaders = await self.ask_leaders(group_id, dict.fromkeys(start_offsets, -1))
         items = {
-            key: InitializeStatePartition(partition=key.partition, state_epoch=state_epoch, start_offset=offset)
+            key: InitializeStatePartition(
+                partition=key.partition,
+                state_epoch=state_epoch,
+                start_offset=offset,
+                leader_epoch=leaders[key].leader_epoch,
+                high_watermark=-1 if leaders[key].error_code else leaders[key].high_watermark,
+            )
             for key, offset in start_offsets.items()
         }
         return await self._call(_INITIALIZE, group_id, items)
@@ -98,12 +106,12 @@ class ShareStateClient:
         return await self._call(_SUMMARIZE, group_id, items)
 
     async def ask_leaders(
-        self, group_id: str, keys: Collection[TopicIdPartition]
+        self, group_id: str, written_epochs: Mapping[TopicIdPartition, int]
     ) -> dict[TopicIdPartition, LeaderResult]:
         """Ask each partition's leader, once. A leader that cannot respond gives LEADER_NOT_AVAILABLE."""
         image = self._images.image
-        items = {key: StatePartition(partition=key.partition) for key in keys}
-        leaders = {key: found.leader for key in keys if (found := image.partition(*key)) is not None}
+        items = {key: StatePartition(partition=key.partition, written_epoch=it) for key, it in written_epochs.items()}
+        leaders = {key: found.leader for key in items if (found := image.partition(*key)) is not None}
         return _with_failures(_DESCRIBE, items, await self._attempt(_DESCRIBE, group_id, items, leaders))
 
     async def _call(

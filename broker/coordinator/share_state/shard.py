@@ -67,6 +67,8 @@ class ShareStateShard:
     def __init__(self, context: ShareStateContext) -> None:
         self._context = context
         self._snapshots: dict[SharePartitionKey, ShareSnapshotValue] = {}
+        #: The share partitions that were loaded without a start offset. The log may have lost a later record with one.
+        self._loaded_unstarted: set[SharePartitionKey] = set()
 
     @property
     def partition_count(self) -> int:
@@ -89,6 +91,7 @@ class ShareStateShard:
         """Do nothing: this topic has no transactions."""
 
     def on_loaded(self, now: Now) -> Iterator[Effects]:
+        self._loaded_unstarted = {key for key, it in self._snapshots.items() if it.start_offset == NO_START_OFFSET}
         return self.on_image(now, ())
 
     def unload(self, code: ErrorCode) -> None:
@@ -126,7 +129,11 @@ class ShareStateShard:
             delivery_complete_count=-1 if request.start_offset == NO_START_OFFSET else 0,
             create_timestamp=now.wall_ms,
             write_timestamp=now.wall_ms,
+            # A start offset beyond the end describes no record, so no truncation concerns it.
+            written_epoch=request.leader_epoch if request.start_offset <= request.high_watermark else _NO_EPOCH,
+            subscribed_offset=request.high_watermark if request.start_offset == NO_START_OFFSET else -1,
         )
+        self._loaded_unstarted.discard(key)
         effects.records.append(self._store(key, snapshot))
         return effects
 
@@ -141,6 +148,7 @@ class ShareStateShard:
             given_up_count=snapshot.given_up_count,
             create_timestamp=snapshot.create_timestamp,
             written_epoch=snapshot.written_epoch,
+            subscribed_offset=snapshot.subscribed_offset if key in self._loaded_unstarted else -1,
         )
         effects = Effects(replies=[Reply(waiter, result)])
         if request.leader_epoch > snapshot.leader_epoch:
@@ -153,7 +161,7 @@ class ShareStateShard:
         if request.create_timestamp not in (0, old.create_timestamp):
             raise KafkaError(ErrorCode.FENCED_STATE_EPOCH, "the state was deleted and initialized again")
         snapshot = _successor(old, now, request.leader_epoch)
-        snapshot.written_epoch = request.leader_epoch
+        snapshot.written_epoch, snapshot.subscribed_offset = request.leader_epoch, -1
         if request.is_truncated and request.leader_epoch > old.written_epoch:
             snapshot.start_offset, snapshot.state_batches = request.start_offset, []
         if request.start_offset >= snapshot.start_offset:
@@ -186,6 +194,7 @@ class ShareStateShard:
             start_offset=snapshot.start_offset,
             delivery_complete_count=snapshot.delivery_complete_count,
             given_up_count=max(snapshot.given_up_count - archiving_count, 0),
+            written_epoch=snapshot.written_epoch,
             delayed_count=sum(
                 batch.last_offset - batch.first_offset + 1
                 for batch in snapshot.state_batches

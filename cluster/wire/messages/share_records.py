@@ -91,3 +91,4 @@ class ShareSnapshotValue(Data, versions="0", flexible="0+"):
     given_up_count: int64 = field("0+", tag=PRIVATE_TAG)
     #: See `ReadStateResult`.
     written_epoch: int32 = field("0+", tag=PRIVATE_TAG + 1, default=-1)
+    subscribed_offset: int64 = field("0+", tag=PRIVATE_TAG + 2, default=-1)

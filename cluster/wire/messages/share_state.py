@@ -57,6 +57,9 @@ class InitializeStatePartition(Struct):
     partition: int32 = field("0+")
     state_epoch: int32 = field("0+")
     start_offset: int64 = field("0+")
+    #: Blumfeld-specific: those of a `LeaderResult` just before this request, or -1.
+    leader_epoch: int32 = field("0+", tag=PRIVATE_TAG, default=-1)
+    high_watermark: int64 = field("0+", tag=PRIVATE_TAG + 1, default=-1)
 
 
 class StateTopicResult(Struct):
@@ -109,6 +112,8 @@ class ReadStateResult(Struct):
     create_timestamp: int64 = field("0+", tag=PRIVATE_TAG + 1)
     #: Blumfeld-specific: the leader epoch of the last write, and so of the log that the state describes.
     written_epoch: int32 = field("0+", tag=PRIVATE_TAG + 2, default=-1)
+    #: Blumfeld-specific: if the first start offset may have been lost, the high watermark when the group subscribed.
+    subscribed_offset: int64 = field("0+", tag=PRIVATE_TAG + 3, default=-1)
 
 
 #: v1 delivery_complete_count (KIP-1226).
@@ -163,6 +168,8 @@ class StateTopic(Struct):
 
 class StatePartition(Struct):
     partition: int32 = field("0+")
+    #: Only in DescribeSharePartitions: see `ReadStateResult`.
+    written_epoch: int32 = field("0+", tag=PRIVATE_TAG, default=-1)
 
 
 #: v1 delivery_complete_count (KIP-1226).
@@ -196,6 +203,8 @@ class SummaryResult(Struct):
     given_up_count: int64 = field("0+", tag=PRIVATE_TAG)
     #: Blumfeld-specific: the records whose retry delay has not ended.
     delayed_count: int64 = field("0+", tag=PRIVATE_TAG + 1)
+    #: Blumfeld-specific: see `ReadStateResult`.
+    written_epoch: int32 = field("0+", tag=PRIVATE_TAG + 2, default=-1)
 
 
 #: Blumfeld-specific, and served only between brokers: what the leaders know about a group's partitions.
@@ -222,3 +231,6 @@ class LeaderResult(Struct):
     log_start_offset: int64 = field("0+")
     high_watermark: int64 = field("0+")
     held_count: int64 = field("0+")
+    leader_epoch: int32 = field("0+", tag=0, default=-1)
+    #: The offsets of epochs after the requested `written_epoch`. The stored state is about none of their records.
+    newer_count: int64 = field("0+", tag=1)

@@ -17,6 +17,8 @@ from broker.coordinator.groups.share.assignor import ASSIGNOR_NAME, ShareAssignm
 from broker.coordinator.groups.share.topics import GroupTopics, by_topic, partitions_of, topics_from_record
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Uuid
+from cluster.metadata.image import TopicImage
+from cluster.metadata.topic_names import SHARE_GROUP_STATE
 from cluster.wire.codec import decode_versioned, encode_versioned
 from cluster.wire.messages.consumer_groups import (
     Assignment,
@@ -77,6 +79,8 @@ class ShareGroup:
         #: The group epoch, which starts at 1 as in Kafka. Newly initialized partitions get it as their state epoch.
         self.epoch = 1
         self.topics = GroupTopics()
+        #: The image of `__share_group_state` at the last comparison of `topics` with that topic. Not stored.
+        self.compared_with: TopicImage | None = None
         self._members: dict[str, _Member] = {}
         self._timeouts = MemberTimeouts()
         #: The hash of the subscribed topics in this epoch, and whether they may have changed since.
@@ -224,8 +228,14 @@ class ShareGroup:
 
     # Epochs and topics.
 
-    def bump_epoch(self, effects: Effects) -> None:
-        self.epoch += 1
+    @property
+    def needs_comparison(self) -> bool:
+        """Whether state may have been lost unnoticed. That takes a new leader epoch, and so a new image."""
+        state_topic = self._context.image.topic(SHARE_GROUP_STATE)
+        return bool(self.topics.initialized) and (state_topic is None or state_topic is not self.compared_with)
+
+    def bump_epoch(self, effects: Effects, beyond: int = 0) -> None:
+        self.epoch = max(self.epoch, beyond) + 1
         value = ShareGroupMetadataValue(epoch=self.epoch, metadata_hash=self._metadata_hash)
         effects.records.append(_record(ShareGroupMetadataKey(group_id=self.group_id), value))
 

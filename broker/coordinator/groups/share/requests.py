@@ -9,6 +9,7 @@ from broker.coordinator.groups.member_epochs import JOIN_EPOCH
 from broker.coordinator.groups.share.group import ShareGroup, ShareGroupKey
 from broker.coordinator.groups.share.topics import GroupTopics
 from cluster.errors import ErrorCode, KafkaError
+from cluster.metadata.image import TopicImage
 from cluster.wire.codec import decode_versioned, peek_version
 from cluster.wire.messages.share_groups import ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse
 from cluster.wire.messages.share_records import ShareGroupMetadataKey
@@ -22,6 +23,7 @@ class HeartbeatResult(NamedTuple):
     response: ShareGroupHeartbeatResponse
     #: Whether the share coordinator has work to do before the group can assign all subscribed partitions.
     is_unsettled: bool = False
+    needs_comparison: bool = False
 
 
 class TopicsSnapshot(NamedTuple):
@@ -29,6 +31,7 @@ class TopicsSnapshot(NamedTuple):
 
     topics: GroupTopics
     epoch: int
+    needs_comparison: bool = False
 
 
 class ShareRequests:
@@ -64,7 +67,7 @@ class ShareRequests:
             return Effects(replies=[Reply(waiter, HeartbeatResult(response))])
         self._groups.put(group)
         is_unsettled = response.member_epoch > 0 and not group.topics.is_settled
-        effects.replies.append(Reply(waiter, HeartbeatResult(response, is_unsettled)))
+        effects.replies.append(Reply(waiter, HeartbeatResult(response, is_unsettled, group.needs_comparison)))
         return self._groups.finish_event(group, effects)
 
     def describe(self, group_id: str, waiter: Waiter) -> Effects:
@@ -83,12 +86,17 @@ class ShareRequests:
         effects.replies.append(Reply(waiter, TopicsSnapshot(group.topics, group.epoch)))
         return effects
 
-    def begin_admin_change(self, group_id: str, change: TopicsChange, waiter: Waiter, *, create: bool) -> Effects:
-        """Like `change_topics`, for a group that must be empty. A new epoch fences the leaders of its partitions."""
+    def begin_admin_change(
+        self, group_id: str, change: TopicsChange, waiter: Waiter, *, create: bool, state_epoch: int = 0
+    ) -> Effects:
+        """Like `change_topics`, for a group that must be empty. A new epoch fences the leaders of its partitions.
+
+        That epoch also exceeds `state_epoch`, which is ahead if the group's log has lost records.
+        """
         group, effects = self._get(group_id, create=create), Effects()
         group.check_empty()
         group.set_topics(effects, change(group.topics))
-        group.bump_epoch(effects)
+        group.bump_epoch(effects, state_epoch)
         self._groups.put(group)
         effects.replies.append(Reply(waiter, TopicsSnapshot(group.topics, group.epoch)))
         return effects
@@ -96,7 +104,11 @@ class ShareRequests:
     def topics(self, group_id: str, waiter: Waiter) -> Effects:
         """Reply with a TopicsSnapshot."""
         group = self._get(group_id)
-        return Effects(replies=[Reply(waiter, TopicsSnapshot(group.topics, group.epoch))])
+        return Effects(replies=[Reply(waiter, TopicsSnapshot(group.topics, group.epoch, group.needs_comparison))])
+
+    def on_compared(self, group_id: str, state_topic: TopicImage | None, waiter: Waiter) -> Effects:
+        self._get(group_id).compared_with = state_topic
+        return Effects(replies=[Reply(waiter, None)])
 
     def _get(self, group_id: str, *, create: bool = False) -> ShareGroup:
         """Return the share group. With `create`, return a new one if the id is unused; the caller stores it."""

@@ -21,7 +21,7 @@ class GroupTopics(NamedTuple):
     initializing: Partitions = frozenset()
     initialized: Partitions = frozenset()
     deleting: frozenset[Uuid] = frozenset()
-    #: The initializing partitions that were created after the group subscribed to their topic.
+    #: The initializing partitions that are newer than the group's subscription, or whose state was lost.
     added: Partitions = frozenset()
 
     @property
@@ -53,6 +53,11 @@ class GroupTopics(NamedTuple):
     def finish_initializing(self, keys: Iterable[TopicIdPartition]) -> "GroupTopics":
         done = self.initializing.intersection(keys)
         return GroupTopics(self.initializing - done, self.initialized | done, self.deleting, self.added - done)
+
+    def initialize_again(self, keys: Iterable[TopicIdPartition]) -> "GroupTopics":
+        """Nobody knows how far the group had come in a partition whose state is lost, so no record may be skipped."""
+        lost = self.initialized.intersection(keys)
+        return GroupTopics(self.initializing | lost, self.initialized - lost, self.deleting, self.added | lost)
 
     def begin_deleting(self, topic_ids: Collection[Uuid]) -> "GroupTopics":
         known = self.topic_ids().intersection(topic_ids)

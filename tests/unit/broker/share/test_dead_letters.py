@@ -12,6 +12,8 @@ from broker.share.window import GivenUp
 from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode
 from cluster.ids import ZERO_UUID
+from cluster.records.batch import parse_header
+from cluster.records.record import decode_records
 from cluster.seams import Unavailable
 from cluster.wire.messages.produce import PartitionProduceResponse, ProduceResponse, TopicProduceResponse
 from tests.fakes.clocks import LoopClock
@@ -20,13 +22,20 @@ from tests.unit.broker.api.rig import cluster_image, partition_image
 TOPIC = "dlq.orders"
 
 
-def finished_offsets(outcome):
-    """Give up offsets 4 and 7. `outcome` is the error code of their write, or the exception that it raises."""
+def finished_offsets(outcome, refused=None):
+    """Give up offsets 4 and 7. `outcome` is the error code of their write, or the exception that it raises.
+
+    With `refused`, only a batch with the dead letter of that offset fails.
+    """
 
     async def send(leader, request, version, timeout_ms):
         if isinstance(outcome, Exception):
             raise outcome
-        partition = PartitionProduceResponse(index=0, error_code=outcome)
+        batch = request.topic_data[0].partition_data[0].records
+        offsets = [
+            int(dict(each.headers)["__dlq.errors.offset"]) for each in decode_records(batch, parse_header(batch))
+        ]
+        partition = PartitionProduceResponse(index=0, error_code=outcome if refused in (None, *offsets) else 0)
         return ProduceResponse(responses=[TopicProduceResponse(name=TOPIC, partition_responses=[partition])])
 
     async def main():
@@ -59,5 +68,12 @@ def test_a_failure_that_may_pass_is_retried(outcome, caplog):
 
 
 def test_a_failure_that_cannot_pass_is_logged_and_not_retried(caplog):
-    assert finished_offsets(ErrorCode.INVALID_RECORD) == [4, 7]
+    assert finished_offsets(ErrorCode.POLICY_VIOLATION) == [4, 7]
     assert "archives them without a dead letter" in caplog.text
+
+
+@pytest.mark.parametrize("code", [ErrorCode.INVALID_RECORD, ErrorCode.MESSAGE_TOO_LARGE])
+@pytest.mark.parametrize("refused", [4, 7])
+def test_a_refused_dead_letter_drops_no_other(code, refused, caplog):
+    assert finished_offsets(code, refused) == [4]
+    assert ("archives offset 4 without" in caplog.text) == (refused == 4)
