@@ -51,6 +51,7 @@ from cluster.metadata.results import AppliedCommand, CommandFailed
 from cluster.metadata.serde import codec
 from cluster.seams import Clock, Net, NotLeader, Quorum, UnknownOutcome, VoterState
 from controller.broker_progress import BrokerProgress
+from controller.brokers import why_too_old
 from controller.decision import MIN_INSYNC_REPLICAS, cluster_config_int
 from controller.metadata_log import MetadataLog
 from controller.proposals import Proposer, TooManyInFlight
@@ -260,6 +261,8 @@ class ControllerService:
         if not self.is_active:
             return _RESPONSE.encode(SubmitResponse(outcome=NotController(leader_id=self._other_leader())))
         if isinstance(request.command, RegisterBroker):
+            if refusal := why_too_old(self._log.image, request.command):
+                return self._rejection(refusal, ErrorCode.UNSUPPORTED_VERSION)
             self._sessions.on_competing_registration(request.command.broker_id, request.command.incarnation_id)
         if isinstance(request.command, ElectLeaders) and request.command.election is ElectionType.UNCLEAN:
             request = replace(request, command=await self._unclean_elections.with_logs(request.command))

@@ -181,6 +181,9 @@ class BrokerCoordinators:
         self._transactions.on_image(image)
         self._share_groups.on_image(image)
 
+    def load_failures(self) -> list[str]:
+        return self._groups.load_failures() + self._transactions.load_failures() + self._share_groups.load_failures()
+
     def find_leaderships(self) -> None:
         """Load the shards of replicas that were opened after their image was applied."""
         self._groups.find_leaderships()

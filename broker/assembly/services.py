@@ -37,7 +37,7 @@ class ServiceParts:
         replicas, link = replication.replicas, replication.link
         peers, witnesses = replication.peers, replication.witnesses
         self._replication = replication
-        coordinators = BrokerCoordinators(
+        self._coordinators = coordinators = BrokerCoordinators(
             config=config,
             topic_configs=process.configs,
             replicas=replicas,
@@ -108,7 +108,12 @@ class ServiceParts:
         found = yield from find_notices(
             parts.replicas, parts.witnesses, parts.peers, process.live, self._setup, has_no_inodes=has_no_inodes
         )
-        return [*self._logins.for_status(), *found]
+        cure = "see that broker's log, and check its release"
+        unloaded = [
+            Notice(f"broker {process.config.node_id} cannot load {failure}", cure, is_problem=True)
+            for failure in self._coordinators.load_failures()
+        ]
+        return [*unloaded, *self._logins.for_status(), *found]
 
     def _warnings(self) -> list[str]:
         return self._replication.witnesses.warnings() + self._setup.for_log(self._replication.link.image)

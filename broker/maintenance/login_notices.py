@@ -65,7 +65,7 @@ class LoginNotices:
         logged, self._of_users = set(self._of_users), [self._notice(user) for user in sorted(outdated)]
         for notice in self._of_users:
             if notice not in logged:
-                log.warning("%s", one_line(" -> ".join(notice)))
+                log.warning("%s -> %s", one_line(notice.text), one_line(notice.cure))
         if names := ", ".join(sorted(set_by_command)):
             log.info("SCRAM passwords that were set by a command, and are not in this node's file: %s", one_line(names))
         if names := ", ".join(sorted({user for user, _ in self._entries.keys() - stored.keys()})):

@@ -27,6 +27,8 @@ class Notice(NamedTuple):
 
     text: str
     cure: str
+    #: Whether it already is one, so that the cluster is not healthy.
+    is_problem: bool = False
 
 
 _NO_WITNESS: Final = Notice(
@@ -65,7 +67,7 @@ def find_notices(
         f"the disk of broker {broker_id} has no inodes left for new files",
         "delete topics or other files on that file system, or move the broker to one with more inodes",
     )
-    of_setup = map(Notice._make, setup.for_status(replicas.image))
+    of_setup = [Notice(*each) for each in setup.for_status(replicas.image)]
     return [*links, *differences, *of_setup, *overdue, *[inodes] * has_no_inodes]
 
 

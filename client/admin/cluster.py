@@ -129,6 +129,8 @@ class LogDir:
     certificate_warning_ms: int | None = None
     #: Settings that differ between brokers, and overdue retention or compaction: each description with its cure.
     notices: Mapping[str, str] = field(default_factory=dict)
+    #: Like `notices`, for what makes the cluster unhealthy, such as a coordinator that cannot load its groups.
+    problems: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -354,7 +356,8 @@ def _log_dirs(response: DescribeLogDirsResponse, node_id: int, sent_ms: int, rec
             certificate_expiry_ms=result.certificate_expiry_ms if result.certificate else None,
             certificate_warning_ms=result.certificate_warning_ms or None,
             offline_problem=result.offline_problem,
-            notices={each.text: each.cure for each in result.notices},
+            notices={each.text: each.cure for each in result.notices if not each.is_problem},
+            problems={each.text: each.cure for each in result.notices if each.is_problem},
             strays=tuple(result.strays),
             damage=tuple(
                 DamagedOffsets(

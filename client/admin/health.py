@@ -259,6 +259,7 @@ class Health:
             *self._partition_problems(),
             *self._node_problems(),
             *self._disk_problems(),
+            *self._reported_problems(),
             *self.tiers.problems(),
         ]
 
@@ -392,6 +393,10 @@ class Health:
         for voter, state in self.controllers():
             if state in (ControllerState.DOWN, ControllerState.CATCHING_UP):
                 yield f"controller {voter.node_id} is {state}"
+
+    def _reported_problems(self) -> list[str]:
+        reported = (each for dirs in self.log_dirs.values() if not isinstance(dirs, KafkaError) for each in dirs)
+        return list(dict.fromkeys(f"{text} -> {cure}" for each in reported for text, cure in each.problems.items()))
 
     def _disk_problems(self) -> Iterator[str]:
         for node_id, dirs in self.log_dirs.items():

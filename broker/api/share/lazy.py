@@ -65,3 +65,6 @@ class LazyShareGroups:
     def find_leaderships(self) -> None:
         if self._has_state_topic:
             self._share_groups.coordinator.find_leaderships()
+
+    def load_failures(self) -> list[str]:
+        return self._share_groups.coordinator.load_failures() if self._has_state_topic else []

@@ -43,7 +43,7 @@ class GroupMetadataKey(Data, versions="2"):
 
 
 class GroupMetadataValue(Data, versions="0-4", flexible="4+"):
-    """Written as version 3. Timeouts in milliseconds."""
+    """Written as version 3, or as 4 if it has a `metadata_hash`. Timeouts in milliseconds."""
 
     protocol_type: str = field("0+")
     generation: int32 = field("0+")
@@ -51,6 +51,8 @@ class GroupMetadataValue(Data, versions="0-4", flexible="4+"):
     leader: str | None = field("0+", nullable="0+")
     current_state_timestamp: int64 = field("2+", default=-1)
     members: Array[MemberMetadata] = field("0+")
+    #: Blumfeld-specific, for groups with static members: the hash of the subscribed topics that the leader knew.
+    metadata_hash: int64 = field("4+", tag=PRIVATE_TAG)
 
 
 class MemberMetadata(Struct):
@@ -74,6 +76,8 @@ class ConsumerGroupMetadataKey(Data, versions="3"):
 class ConsumerGroupMetadataValue(Data, versions="0", flexible="0+"):
     epoch: int32 = field("0+")
     metadata_hash: int64 = field("0+", tag=0)
+    #: Blumfeld-specific: when this epoch began, or 0. In an empty group, that is when its last member left.
+    epoch_timestamp: int64 = field("0+", tag=PRIVATE_TAG)
 
 
 class ConsumerGroupPartitionMetadataKey(Data, versions="4"):

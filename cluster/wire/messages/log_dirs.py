@@ -103,6 +103,7 @@ class DescribeLogDirsResult(Struct):
 class DescribeLogDirsNotice(Struct):
     text: str = field("2+")
     cure: str = field("2+")
+    is_problem: bool = field("2+", tag=0)
 
 
 class DescribeLogDirsTiered(Struct):

@@ -250,6 +250,8 @@ class StreamsGroupMetadataValue(Data, versions="0", flexible="0+"):
     # -1 while topics of the topology are missing or wrongly partitioned.
     validated_topology_epoch: int32 = field("0+", tag=0, default=-1)
     last_assignment_configs: Array[KeyValue] | None = field("0+", nullable="0+", tag=1)
+    #: See `ConsumerGroupMetadataValue`.
+    epoch_timestamp: int64 = field("0+", tag=PRIVATE_TAG)
 
 
 class StreamsGroupMemberMetadataKey(Data, versions="19"):

@@ -17,7 +17,7 @@ from broker.coordinator.groups.classic.conversions import (
 )
 from broker.coordinator.groups.classic.lifecycle import CONSUMER_PROTOCOL, Lifecycle
 from broker.coordinator.groups.classic.members import Member, Members
-from broker.coordinator.groups.classic.records import group_tombstone
+from broker.coordinator.groups.classic.records import group_tombstone, subscribed_topics
 from broker.coordinator.groups.classic.states import CompletingRebalance, Dead, Empty, PreparingRebalance, Stable
 from broker.coordinator.groups.group import CLASSIC, CommitAttempt, GroupContext
 from broker.coordinator.groups.rebalance_history import Cause, RebalanceHistory
@@ -158,7 +158,7 @@ class ClassicGroup:
         if not self._lifecycle.protocol_type:
             return commit_ms
         if isinstance(self._lifecycle.state, Empty):
-            return commit_ms if self._lifecycle.state_since_ms < 0 else self._lifecycle.state_since_ms
+            return max(commit_ms, self._lifecycle.state_since_ms)
         is_unsubscribed = self._lifecycle.subscribed is not None and topic not in self._lifecycle.subscribed
         return commit_ms if isinstance(self._lifecycle.state, Stable) and is_unsubscribed else None
 
@@ -177,8 +177,7 @@ class ClassicGroup:
         return self._lifecycle.on_time(now)
 
     def on_image(self, now: Now) -> Effects:
-        """Do nothing: the group leader watches the topics."""
-        return Effects()
+        return self._lifecycle.on_image(now)
 
     def on_commit(self, now: Now, member_id: str) -> None:
         member = self._lifecycle.members.get(member_id)
@@ -423,23 +422,20 @@ class ClassicGroup:
         self._lifecycle.replace(now, old, member, waiter, effects)
         reason = f"rejoined as static member {old.instance_id}{reason_suffix(request.reason)}"
         match self._lifecycle.state:
-            case Stable() if (
-                self._lifecycle.members.vote() == self._lifecycle.protocol_name and self._lifecycle.fits_in_batch()
-            ):
+            case Stable() if change := self._why_rebalance(old, member):
+                self._lifecycle.prepare_rebalance(now, [Cause(f"{reason}, {change}", member_id)], effects)
+            case Stable():
+                can_skip = caller.api_version >= _FIRST_VERSION_WITH_SKIP_ASSIGNMENT
                 self._lifecycle.record_cause(now, Cause(f"{reason}; no rebalance was needed", member_id))
-                self._lifecycle.update_subscribed_topics()
-                self._lifecycle.write(now, effects)
+                self._lifecycle.keep_assignment(now, effects, is_role_told=can_skip)
                 self._lifecycle.members.take_join(member)
                 response = self._lifecycle.join_response(member)
-                if caller.api_version >= _FIRST_VERSION_WITH_SKIP_ASSIGNMENT:
+                if can_skip:
                     response.skip_assignment = self._lifecycle.members.leader_id == member_id
                 else:
                     # Report the old leader id, so that the member does not compute a new assignment.
                     response.leader, response.members = old_leader_id or "", []
                 effects.replies.append(Reply(waiter, response))
-            case Stable():
-                cause = Cause(f"{reason}, which changes the group's protocol", member_id)
-                self._lifecycle.prepare_rebalance(now, [cause], effects)
             case CompletingRebalance():
                 # The leader may be assigning partitions to the old id.
                 cause = Cause(f"{reason} before the assignment arrived", member_id)
@@ -450,6 +446,22 @@ class ClassicGroup:
                 raise AssertionError("a group with a member is neither empty nor dead")
             case _:
                 assert_never(self._lifecycle.state)
+
+    def _why_rebalance(self, old: Member, new: Member) -> str:
+        """Return why a static member cannot take over its predecessor's assignment, or an empty string.
+
+        Differs from Kafka, which looks only at the protocol, so that added topics and partitions stay unread.
+        """
+        lifecycle, protocol = self._lifecycle, self.protocol_name
+        if self.members.vote() != protocol or not lifecycle.fits_in_batch():
+            return "which changes the group's protocol"
+        if self.protocol_type != CONSUMER_PROTOCOL:
+            return ""
+        if subscribed_topics([old], protocol) != subscribed_topics([new], protocol):
+            return "with another subscription"
+        # A leader that keeps running notices new partitions itself.
+        is_leader = self.members.leader_id == new.member_id
+        return "and subscribed topics have new partitions" if is_leader and lifecycle.misses_new_partitions() else ""
 
     # Leaving.
 

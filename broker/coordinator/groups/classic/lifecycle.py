@@ -16,6 +16,7 @@ from broker.coordinator.effects import Effects, Now, Reply, Waiter, size_bytes
 from broker.coordinator.groups.classic.conversions import format_seconds, join_error
 from broker.coordinator.groups.classic.members import Member, Members
 from broker.coordinator.groups.classic.records import (
+    assigned_partitions,
     group_record,
     members_to_values,
     subscribed_topics,
@@ -30,6 +31,7 @@ from broker.coordinator.groups.classic.states import (
     Stable,
     State,
 )
+from broker.coordinator.groups.consumer.subscriptions import metadata_hash
 from broker.coordinator.groups.group import RAISE_BATCH_LIMIT, GroupContext
 from broker.coordinator.groups.rebalance_history import LOADED, Cause, RebalanceHistory, format_log_line
 from cluster.errors import ErrorCode, KafkaError
@@ -66,6 +68,12 @@ class Lifecycle:
         self.generation = 0
         #: The topics that its consumers subscribe to, or None if unknown.
         self.subscribed: frozenset[str] | None = None
+        #: The hash of those topics when a leader last assigned them with metadata that it had just fetched, or 0.
+        self._metadata_hash = 0
+        #: Whether the leader has restarted during this rebalance.
+        self._has_restarted_leader = False
+        #: Whether the leader is known to watch the subscribed topics for new partitions.
+        self._is_watched = False
         #: Whether the log has a record of the group.
         self.in_log = False
         self.history: Final = RebalanceHistory()
@@ -79,6 +87,14 @@ class Lifecycle:
         if phase_ms is None or session_ms is None:
             return session_ms if phase_ms is None else phase_ms
         return min(phase_ms, session_ms)
+
+    def misses_new_partitions(self) -> bool:
+        """Return whether a partition has no reader, and the assignor may not have left it out on purpose."""
+        image, names = self._context.image, self.subscribed
+        if not names or metadata_hash(names, image) == self._metadata_hash:
+            return False
+        last = {(topic.name, len(topic.partitions) - 1) for topic in map(image.topic, names) if topic is not None}
+        return not last <= assigned_partitions(self.members)
 
     def check_alive(self) -> None:
         if isinstance(self.state, Dead):
@@ -104,6 +120,7 @@ class Lifecycle:
         self.generation = value.generation
         self.protocol_type = value.protocol_type
         self.protocol_name = value.protocol
+        self._metadata_hash = value.metadata_hash
         self.in_log = True
         self.update_subscribed_topics()
 
@@ -120,6 +137,14 @@ class Lifecycle:
         elif self.members and self.members.leader_id is None:
             reason = "downgraded from a consumer group: the last member with the consumer protocol left"
             self.prepare_rebalance(now, [Cause(reason)], effects)
+        return effects
+
+    def on_image(self, now: Now) -> Effects:
+        """Differs from Kafka, which relies on the leader. But a static member can lead without having been told."""
+        effects = Effects()
+        is_unwatched = self.members.has_static and not self._is_watched
+        if is_unwatched and isinstance(self.state, Stable) and self.misses_new_partitions():
+            self.prepare_rebalance(now, [Cause("subscribed topics have new partitions")], effects)
         return effects
 
     def unload(self, code: ErrorCode) -> None:
@@ -164,11 +189,18 @@ class Lifecycle:
         self.fail_pending_requests(old, ErrorCode.FENCED_INSTANCE_ID, old.member_id, effects)
         self._sessions.cancel(old.member_id)
         self.members.replace(old, new)
+        self._has_restarted_leader |= self.members.leader_id == new.member_id
         self.hold_join(new, waiter, effects)
         self.restart_session(now, new)
         if isinstance(self.state, CompletingRebalance | Stable) and old.member_id in self.state.missing:
             self.state.missing.remove(old.member_id)
             self.state.missing.add(new.member_id)
+
+    def keep_assignment(self, now: Now, effects: Effects, *, is_role_told: bool) -> None:
+        """Finish `replace` without a rebalance. `is_role_told` says whether a leader learns that it leads."""
+        if self._has_restarted_leader:
+            self._has_restarted_leader, self._is_watched = False, is_role_told
+        self.write(now, effects)
 
     def remove(self, member: Member, effects: Effects) -> None:
         """Remove a member. Its waiting requests get UNKNOWN_MEMBER_ID, after which it may join again."""
@@ -312,7 +344,7 @@ class Lifecycle:
             self.write(now, effects)
             return
         self.protocol_name = self.members.vote()
-        self.update_subscribed_topics()
+        self._update_topics_of_leader()
         missing = {member.member_id for member in self.members}
         self._set_state(now, CompletingRebalance(deadline_ms=now.monotonic_ms + timeout_ms, missing=missing))
         for member in self.members:
@@ -321,6 +353,14 @@ class Lifecycle:
                 effects.replies.append(Reply(waiter, self.join_response(member)))
             member.is_new = False
             self.restart_session(now, member)
+
+    def _update_topics_of_leader(self) -> None:
+        """A leader that goes on with the same topics may assign them with metadata that is minutes old."""
+        before, leader = self.subscribed, self.members.lookup(self.members.leader_id or "", None)
+        self.update_subscribed_topics()
+        if leader.is_new or self._has_restarted_leader or self.subscribed != before or not self._metadata_hash:
+            self._metadata_hash = metadata_hash(self.subscribed or (), self._context.image)
+        self._has_restarted_leader, self._is_watched = False, True
 
     def assign(self, now: Now, request: SyncGroupRequest, effects: Effects) -> None:
         """Apply the leader's assignment. Members that it omits get an empty one."""
@@ -423,6 +463,7 @@ class Lifecycle:
             leader=self.members.leader_id,
             current_state_timestamp=since_ms,
             members=members_to_values(self.members, self.protocol_name, assignments),
+            metadata_hash=self._metadata_hash if self.members.has_static else 0,
         )
 
     def update_subscribed_topics(self) -> None:

@@ -124,6 +124,10 @@ class Members:
         return member
 
     @property
+    def has_static(self) -> bool:
+        return bool(self._static_ids)
+
+    @property
     def joining(self) -> int:
         """The number of members with a waiting JoinGroup."""
         return self._joining

@@ -4,18 +4,20 @@ The record keeps each member's metadata only for the chosen protocol. Its other 
 Source: KIP-345 (instance ids in v3), KIP-211 (the time of the last state change in v2).
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from typing import Final
 
 from broker.coordinator.effects import Record
 from broker.coordinator.groups.classic.members import Member, Members, SupportedProtocol
 from cluster.wire.codec import decode_versioned, encode_versioned
-from cluster.wire.messages.consumer_protocol import ConsumerProtocolSubscription
+from cluster.wire.messages.consumer_protocol import ConsumerProtocolAssignment, ConsumerProtocolSubscription
 from cluster.wire.messages.internal_records import GroupMetadataKey, GroupMetadataValue, MemberMetadata
 from cluster.wire.primitives import DecodeError
 
 _KEY_VERSION: Final = 2
 _VALUE_VERSION: Final = 3
+_VALUE_VERSION_WITH_TAGS: Final = 4
 
 
 def group_key(group_id: str) -> bytes:
@@ -23,7 +25,8 @@ def group_key(group_id: str) -> bytes:
 
 
 def group_record(group_id: str, value: GroupMetadataValue) -> Record:
-    return Record(group_key(group_id), encode_versioned(value, _VALUE_VERSION))
+    version = _VALUE_VERSION_WITH_TAGS if value.metadata_hash else _VALUE_VERSION
+    return Record(group_key(group_id), encode_versioned(value, version))
 
 
 def group_tombstone(group_id: str) -> Record:
@@ -71,7 +74,7 @@ def values_to_members(value: GroupMetadataValue) -> Members:
     return members
 
 
-def subscribed_topics(members: Members, protocol: str | None) -> frozenset[str] | None:
+def subscribed_topics(members: Iterable[Member], protocol: str | None) -> frozenset[str] | None:
     """Return the topics that the consumers subscribe to, or None if any subscription cannot be decoded."""
     topics: set[str] = set()
     for member in members:
@@ -81,3 +84,13 @@ def subscribed_topics(members: Members, protocol: str | None) -> frozenset[str] 
             return None
         topics.update(subscription.topics)
     return frozenset(topics)
+
+
+def assigned_partitions(members: Members) -> set[tuple[str, int]]:
+    """Return the partitions in those assignments that can be decoded."""
+    found: set[tuple[str, int]] = set()
+    for member in members:
+        with suppress(DecodeError):
+            rows = decode_versioned(ConsumerProtocolAssignment, member.assignment, newer=True).assigned_partitions
+            found.update((row.topic, number) for row in rows for number in row.partitions)
+    return found

@@ -223,8 +223,11 @@ class Rebalance:
         epoch = max(state.epoch, 1) + must_bump
         if epoch != state.epoch:
             effects.log_lines.append(format_log_line(self.group_id, f"epoch {state.epoch} -> {epoch}", causes))
-            key = ConsumerGroupMetadataKey(group_id=self.group_id)
-            self.write(effects, key, ConsumerGroupMetadataValue(epoch=epoch, metadata_hash=digest))
+            self.write_epoch(now, effects, epoch, digest)
+
+    def write_epoch(self, now: Now, effects: Effects, epoch: int, digest: int) -> None:
+        value = ConsumerGroupMetadataValue(epoch=epoch, metadata_hash=digest, epoch_timestamp=now.wall_ms)
+        self.write(effects, ConsumerGroupMetadataKey(group_id=self.group_id), value)
 
     def _topic_names(self, member: ConsumerGroupMemberMetadataValue | None) -> set[str]:
         names, pattern = _subscription(member)

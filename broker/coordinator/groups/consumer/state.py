@@ -65,6 +65,8 @@ class ConsumerGroupState:
         self.group_id: Final = group_id
         #: The group epoch, bumped whenever a new assignment is needed. 0 before the first member.
         self.epoch = 0
+        #: The wall time at which that epoch began, or 0 if it is unknown.
+        self.epoch_timestamp = 0
         #: The epoch that `targets` were computed for. It is at most `epoch`.
         self.target_epoch = 0
         #: The hash of the subscribed topics' metadata when it was last checked.
@@ -146,6 +148,7 @@ class ConsumerGroupState:
             case ConsumerGroupMetadataKey():
                 assert isinstance(value, ConsumerGroupMetadataValue | None)
                 self.epoch = 0 if value is None else value.epoch
+                self.epoch_timestamp = 0 if value is None else value.epoch_timestamp
                 self.metadata_hash = 0 if value is None else value.metadata_hash
             case ConsumerGroupMemberMetadataKey(member_id=member_id):
                 assert isinstance(value, ConsumerGroupMemberMetadataValue | None)

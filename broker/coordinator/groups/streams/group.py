@@ -184,6 +184,8 @@ class StreamsGroup:
         return not self.is_empty and topic in self.stored.readers
 
     def retention_start_ms(self, topic: str, commit_ms: int) -> int | None:
+        if self.is_empty:
+            return max(commit_ms, self.stored.metadata.epoch_timestamp)
         return None if self.is_subscribed(topic) else commit_ms
 
     # Events without a request.
@@ -191,9 +193,12 @@ class StreamsGroup:
     def on_loaded(self, now: Now) -> Effects:
         for member_id in self.stored.members:
             self._restart_timers(now, member_id)
+        effects = Effects()
         if not self.is_empty:
             self._history.record_cause(now, self.stored.metadata.epoch, Cause(LOADED))
-        return Effects()
+        elif not self.stored.metadata.epoch_timestamp:
+            self._raise_epoch(now, effects, Cause("an earlier release has not stored when the group became empty"))
+        return effects
 
     def on_image(self, now: Now) -> Effects:
         """Do nothing: topic changes are picked up by the next heartbeat."""
@@ -414,6 +419,7 @@ class StreamsGroup:
             metadata_hash=cached.metadata_hash,
             validated_topology_epoch=stored.topology.epoch if stored.topology and is_ready else -1,
             last_assignment_configs=self._assignment_configs(),
+            epoch_timestamp=now.wall_ms,
         )
         self._history.record_cause(now, stored.metadata.epoch, cause)
         effects.records.append(stored.write(StreamsGroupMetadataKey(group_id=self.group_id), metadata))
