@@ -68,6 +68,6 @@ EXPOSE 9092
 
 # This does not check readiness: Swarm kills an unhealthy container, and a node may take a long time to catch up.
 HEALTHCHECK --interval=5s --timeout=5s --start-period=20s --retries=5 \
-    CMD ["blumfeld-health", "--serving"]
+    CMD ["blumfeld-health", "--container"]
 
 ENTRYPOINT ["python", "-P", "-m", "blumfeld.cli.container"]

@@ -74,9 +74,6 @@ services:
       SCHEMA_REGISTRY_URL: http://schema-registry:8081
     ports:
       - "127.0.0.1:${CONSOLE_PORT:-19080}:${CONSOLE_PORT:-19080}"
-    # The image's health check is for nodes.
-    healthcheck:
-      disable: true
 
   schema-registry:
     image: blumfeld

@@ -5,7 +5,6 @@
 engine_start() {
   local folder=$1 missing="" _
   command -v dockerd >/dev/null || missing="docker.io iptables ca-certificates"
-  command -v docker-compose >/dev/null || docker compose version >/dev/null 2>&1 || missing="$missing docker-compose"
   if [ -n "$missing" ]; then
     if [ "$(id -u)" != 0 ]; then
       echo "no Docker engine runs here, and only root can install one: apt-get install $missing" >&2
@@ -53,6 +52,21 @@ engine_stop() {
   awk -v folder="$folder/" 'index($2, folder) == 1 { print $2 }' /proc/mounts | sort -r | while read -r mount; do
     umount "$mount" || true
   done
+}
+
+# compose_prepare DIR: unless `docker compose` works, provides Compose 2 from conda-forge through a Docker config in DIR.
+compose_prepare() {
+  local prefix=$PWD/build/compose
+  if docker compose version >/dev/null 2>&1; then
+    return
+  fi
+  if [ ! -x "$prefix/bin/docker-compose" ]; then
+    command -v micromamba >/dev/null || { echo "install Docker Compose 2, or micromamba, which fetches it" >&2 && return 1; }
+    quietly "$1/compose.log" micromamba create -y -p "$prefix" -c conda-forge docker-compose=2
+  fi
+  export DOCKER_CONFIG=$1/config
+  mkdir -p "$DOCKER_CONFIG/cli-plugins"
+  ln -s "$prefix/bin/docker-compose" "$DOCKER_CONFIG/cli-plugins/"
 }
 
 SUBSTITUTE_BASE=blumfeld-base

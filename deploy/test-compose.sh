@@ -1,4 +1,5 @@
 #!/usr/bin/env bash
+# Runs the README's Docker commands word for word, on free ports.
 # Runs three containers under load, kills and restarts one, and checks that no acknowledged record is lost. Then tests
 # the lives of compose files (LIVES=all for more than a sample), files that were written for other Kafka images, and the
 # Testcontainers modules that PICK selects (default all). BLUMFELD_TEST_LEVEL=gate ends after the first life.
@@ -34,12 +35,8 @@ trap cleanup EXIT
 trap 'exit 130' INT TERM
 
 engine_prepare "$WORK" "${IMAGE_PYTHON:-$PYTHON}"
-
-if docker compose version >/dev/null 2>&1; then
-  COMPOSE="docker compose"
-else
-  COMPOSE="docker-compose"
-fi
+compose_prepare "$WORK"
+COMPOSE="docker compose"
 
 read -r PORT_1 PORT_2 PORT_3 CONSOLE_PORT REGISTRY_PORT < <("$PYTHON" -c '
 import itertools, socket
@@ -52,8 +49,10 @@ def is_free(port):
 # Neither the kernel nor another test hands out these ports while the image is built.
 print(*itertools.islice(filter(is_free, range(18000, 19000)), 5))')
 export PORT_1 PORT_2 PORT_3 CONSOLE_PORT REGISTRY_PORT
-quietly "$WORK/up.log" $COMPOSE up -d --build
-echo "$SECONDS s  the image is built: $(docker image inspect -f '{{.Size}}' blumfeld | awk '{ printf "%d MB", $1 / 1e6 }')"
+readme=$(sed -n '/^cd deploy/,/^```/p' README.md | sed '$d')
+quietly "$WORK/readme.log" env -u COMPOSE_FILE bash -eo pipefail -c "$readme" </dev/null
+grep -x hello "$WORK/readme.log"
+echo "$SECONDS s  the README's commands have passed; the image has $(docker image inspect -f '{{.Size}}' blumfeld | awk '{ printf "%d MB", $1 / 1e6 }')"
 
 quietly "$WORK/image.log" docker run --rm --network none --entrypoint python blumfeld -c '
 import os, shutil, ssl, sys
@@ -64,29 +63,21 @@ assert not shutil.which("gcc"), "the compiler is in the image"
 assert all(map(shutil.which, ("/bin/kafka-storage", "/etc/confluent/docker/ensure"))), "start scripts miss a path"
 assert connection.__file__.endswith(".py" if sys.argv[1] == "0" else ".so"), connection.__file__' "$BLUMFELD_COMPILE"
 
-# container SERVICE: print the id of a service's container. Docker starts much faster than docker-compose.
+# container SERVICE: print the id of a service's container. Docker starts much faster than Compose.
 container() {
   docker ps -aq --filter "label=com.docker.compose.project=$COMPOSE_PROJECT_NAME" --filter "label=com.docker.compose.service=$1"
 }
 
-# healthy SERVICE: wait until the health check of a container passes.
-healthy() {
-  local id _
-  id=$(container "$1")
-  for _ in $(seq 300); do
-    case $(docker inspect -f '{{.State.Status}} {{.State.Health.Status}}' "$id") in
-      "running healthy") return ;;
-      running*) sleep 1 ;;
-      *) break ;;
-    esac
-  done
-  echo "$1 is not healthy: $(docker inspect -f '{{json .State}}' "$id")" >&2
-  return 1
-}
-for service in node-1 node-2 node-3 schema-registry; do
-  healthy "$service"
-done
-echo "$SECONDS s  three nodes and the schema registry are healthy"
+# Beside the cluster, one container runs another program through the image's entry point, and one without it.
+cat >"$WORK/programs.yml" <<EOF
+services:
+  command: {image: blumfeld, command: sleep 600}
+  entrypoint: {image: blumfeld, entrypoint: sleep 600}
+EOF
+quietly "$WORK/down.log" $COMPOSE down -v
+COMPOSE_FILE+=:$WORK/programs.yml
+quietly "$WORK/up.log" $COMPOSE up --detach --wait
+echo "$SECONDS s  all containers are healthy"
 
 # register: register a schema, which must get the id 1 every time.
 register() {
@@ -105,12 +96,9 @@ register
   exit 1
 }
 register
-readme=$(sed -nE "/docker compose (exec|kill)/ { s/exec node/exec -T node/; s/docker compose/$COMPOSE/; s/orders/readme/; p }" README.md)
-quietly "$WORK/readme.log" bash -ec "$readme" </dev/null
-grep -x hello "$WORK/readme.log"
 quietly "$WORK/down.log" $COMPOSE down -v -t 0
 IS_DOWN=1
-echo "$SECONDS s  the failover and the README's commands have passed"
+echo "$SECONDS s  the failover has passed"
 
 # lives CHOICE: take compose files through restarts, new containers and edits.
 lives() {

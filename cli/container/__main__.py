@@ -10,8 +10,8 @@ import sys
 from collections.abc import Sequence
 
 #: The input of the image's health check. Its four lines are the host, the port, the node id (if the broker can be
-#: queried without a login) and the readiness file (for a broker). It is in /dev/shm so that the root file system can be
-#: read-only.
+#: queried without a login; `http` for the console) and the readiness file (for a broker). It is in /dev/shm so that the
+#: root file system can be read-only.
 HEALTH_FILE = "/dev/shm/blumfeld-node"
 _REGISTRY_VARIABLE = "SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS"
 #: The commands whose normal end is a signal.
@@ -31,11 +31,25 @@ def main(arguments: Sequence[str]) -> int:
         return run_registry() if _REGISTRY_VARIABLE in os.environ else run_node()
     from cli.main import main as command
 
-    if not is_server:
+    if is_server:
+        _write_health_target(arguments)
+    else:
         # Commands clean up after Ctrl-C, and say how far they got.
         signal.signal(signal.SIGINT, signal.default_int_handler)
     command(list(arguments), prog_name="blumfeld")
     return 0
+
+
+def _write_health_target(arguments: Sequence[str]) -> None:
+    from contextlib import suppress
+    from pathlib import Path
+
+    from cli.container.health_target import health_target
+    from cluster.config.values import ConfigError
+
+    # The command itself reports wrong settings.
+    with suppress(ConfigError, OSError):
+        Path(HEALTH_FILE).write_text(health_target(arguments[0], arguments[1:]))
 
 
 def _is_program(name: str) -> bool:

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from cli.container import __main__ as entry_point
 from cli.container.__main__ import HEALTH_FILE
+from cli.container.health_target import health_target
 from cli.container.settings import plaintext_listener, read_container
 from cluster.config.container import DEFAULT_SETTINGS, TopicToCreate
 from cluster.config.node import node_config
@@ -19,7 +19,6 @@ from cluster.wire.headers import encode_request, encode_response
 from cluster.wire.messages.cluster_admin import DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse
 from deploy import health
 from node.runtime import readiness_file
-from tests.known_faults import KNOWN_FAULT, known_fault
 
 
 def mount(root: Path, name: str, text: str) -> None:
@@ -118,16 +117,45 @@ def test_readiness_requires_a_recent_ready_state_from_the_broker(tmp_path, monke
     assert health.main() == 1
 
 
-@known_fault
-def test_a_container_that_runs_another_program_is_healthy(tmp_path, monkeypatch):
-    started = []
-    monkeypatch.setattr(entry_point, "HEALTH_FILE", tmp_path / "node")
+@pytest.mark.parametrize(
+    ("command", "variable", "code"),
+    [
+        ("/bin/sleep 60", "KAFKA_BROKER_ID", 0),
+        ("python -P -m blumfeld.cli.container consume orders", "OTHER", 0),
+        ("python -P -m blumfeld.cli.container", "OTHER", 1),
+        ("docker-init -- python -P -m blumfeld.cli.container console", "OTHER", 1),
+        ("sh -c sleep 9; /etc/confluent/docker/run", "OTHER", 1),
+        ("sh /start.sh", "KAFKA_CFG_LISTENERS", 1),
+    ],
+)
+def test_a_container_without_a_server_is_healthy_unless_one_is_to_start(tmp_path, monkeypatch, command, variable, code):
     monkeypatch.setattr(health, "FILE", tmp_path / "node")
-    monkeypatch.setattr(entry_point.signal, "signal", lambda *_: None)
-    monkeypatch.setattr(os, "execvp", lambda program, _: started.append(program))
-    entry_point.main(["/bin/sleep", "60"])
-    assert started == ["/bin/sleep"]
-    assert health.main(["--serving"]) == 0, KNOWN_FAULT
+    monkeypatch.setattr(health, "COMMAND_LINE_FILE", tmp_path / "cmdline")
+    monkeypatch.setenv(variable, "1")
+    health.COMMAND_LINE_FILE.write_text(command.replace(" ", "\0") + "\0")
+    assert (health.main(["--container"]), health.main(["--serving"])) == (code, 1)
+
+
+@pytest.mark.parametrize(
+    ("line", "target"),
+    [
+        ("console --host 0.0.0.0", "127.0.0.1 19080 http"),
+        ("registry", "127.0.0.1 8081"),
+        ("rest-proxy --port=9 --host 127.0.0.2", "127.0.0.2 9"),
+        ("serve --set node.id=4", "127.0.0.1 9092 4"),
+    ],
+)
+def test_a_server_that_runs_as_a_command_is_checked_at_its_own_address(line, target):
+    command, *arguments = line.split()
+    assert health_target(command, arguments).split() == target.split()
+
+
+def test_a_console_that_only_accepts_connections_is_unhealthy(tmp_path, monkeypatch):
+    monkeypatch.setattr(health, "FILE", tmp_path / "node")
+    monkeypatch.setattr(health, "TIMEOUT_S", 0.01)
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        health.FILE.write_text(health_target("console", ["--port", str(server.getsockname()[1])]))
+        assert health.main(["--container"]) == 1
 
 
 def test_the_file_of_kafka_server_start_is_read_instead_of_any_other(tmp_path: Path) -> None:
