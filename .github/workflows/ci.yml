@@ -27,11 +27,11 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        python: ["3.11", "3.12", "3.13", "3.14"]
-        system: [ubuntu-latest]
+        python: ["3.11", "3.12", "3.13", "3.14", "3.15"]
+        system: [ubuntu-24.04]
         include:
           - python: "3.13"
-            system: macos-latest
+            system: macos-15
     steps:
       - uses: actions/checkout@v4
         with:
@@ -46,7 +46,7 @@ jobs:
         run: CI= make test-long
 
   list:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     outputs:
       pieces: ${{ steps.list.outputs.pieces }}
     steps:
@@ -57,7 +57,7 @@ jobs:
   piece:
     name: ${{ matrix.piece.name }}
     needs: list
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 45
     strategy:
       fail-fast: false
@@ -72,14 +72,15 @@ jobs:
           python-version: "3.11"
       - uses: mamba-org/setup-micromamba@v2
       - run: sudo apt-get update -qq && sudo apt-get install -y -qq --no-install-recommends ${{ join(matrix.piece.packages, ' ') }}
-      - run: ${{ matrix.piece.needs_root && 'sudo -E' || '' }} env "PATH=$PATH" make test-all PICK=${{ matrix.piece.name }}
-        env:
-          CHROMIUM: google-chrome
+      # sudo drops the environment, so the command names each variable that it needs.
+      - run: >-
+          ${{ matrix.piece.needs_root && 'sudo' || '' }} env "PATH=$PATH" "LD_LIBRARY_PATH=$LD_LIBRARY_PATH" CHROMIUM=google-chrome
+          make test-all "LEVEL=$LEVEL" PICK=${{ matrix.piece.name }}
 
   # A slow leak shows only in a run that is longer than a piece may be.
   long-soak:
     if: github.event_name == 'schedule'
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 150
     steps:
       - uses: actions/checkout@v4

@@ -17,10 +17,10 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - system: ubuntu-latest
+          - system: ubuntu-24.04
             parts: packages image
           # These runners have no Docker engine.
-          - system: macos-latest
+          - system: macos-15
             parts: packages
     steps:
       - uses: actions/checkout@v4
@@ -41,10 +41,10 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        system: [ubuntu-latest, ubuntu-24.04-arm, macos-latest]
+        system: [ubuntu-24.04, ubuntu-24.04-arm, macos-15]
     steps:
       - uses: actions/checkout@v4
-      - run: pipx run cibuildwheel==3.2.1 --output-dir dist
+      - run: pipx run cibuildwheel==4.4.0 --output-dir dist
       - uses: actions/upload-artifact@v4
         with:
           name: wheels-${{ runner.os }}-${{ runner.arch }}
