@@ -6,7 +6,8 @@ fixture. See docs/testing.md.
 
 import os
 import re
-from collections.abc import Generator, Iterator
+import warnings
+from collections.abc import Callable, Generator, Iterator
 from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
 
@@ -16,6 +17,7 @@ if TYPE_CHECKING:
     from blumfeld.testing import Cluster
 
 _NODES = 3
+_CLUSTER_FIXTURES = ("blumfeld_cluster", "_blumfeld_default_cluster")
 _MARKER = """\
 blumfeld(nodes=3, settings={}, partitions=1, faults=False): the node count, server.properties settings and fault \
 proxy of blumfeld_cluster, and the partition count of blumfeld_topic and blumfeld_queue"""
@@ -23,11 +25,6 @@ proxy of blumfeld_cluster, and the partition count of blumfeld_topic and blumfel
 _NAME_LENGTH_MAX = 249 - 9
 #: Maximum number of controller decisions shown in a test's failure report.
 _DECISIONS_MAX = 50
-
-# pytest 6 has no stash, and lacks the public names of many types, so those annotations are strings.
-_clusters: WeakKeyDictionary["pytest.Config", list["Cluster"]] = WeakKeyDictionary()
-_specs: WeakKeyDictionary["pytest.Config", dict[str, "_ClusterSpec"]] = WeakKeyDictionary()
-_test_start_times: WeakKeyDictionary[pytest.Item, float] = WeakKeyDictionary()
 
 
 class _ClusterSpec:
@@ -43,12 +40,41 @@ class _ClusterSpec:
         return " ".join([*words, "faults"] if self.faults else words)
 
 
+class _Run:
+    """The state of one run of pytest."""
+
+    def __init__(self, settings: dict[str, str]) -> None:
+        self.project_settings = settings
+        self.clusters: list[Cluster] = []
+        self.specs: dict[str, _ClusterSpec] = {}
+        #: What the present test asks for, and what `blumfeld_cluster` was set up with. None is the default cluster.
+        self.wanted: _ClusterSpec | None = None
+        self.provided: _ClusterSpec | None = None
+        self.is_parametrized = False
+        #: For each fixture with a cluster, the function that tears it down with all fixtures that depend on it.
+        self.finishers: dict[str, Callable[[], None]] = {}
+        #: Whether a cluster could not be healed.
+        self.is_broken = False
+
+    def finish(self, *fixtures: str) -> None:
+        for name in fixtures:
+            if finisher := self.finishers.pop(name, None):
+                finisher()
+
+
+# pytest 6 has no stash, and lacks the public names of many types, so those annotations are strings.
+_runs: WeakKeyDictionary["pytest.Config", _Run] = WeakKeyDictionary()
+_test_start_times: WeakKeyDictionary[pytest.Item, float] = WeakKeyDictionary()
+_healing_errors: WeakKeyDictionary[pytest.Item, str] = WeakKeyDictionary()
+
+
 def pytest_addoption(parser: "pytest.Parser") -> None:
     parser.getgroup("blumfeld").addoption(
         "--blumfeld-bootstrap",
         metavar="HOST:PORT",
         help="Use this existing cluster. Tests that inject faults or configure nodes are skipped.",
     )
+    parser.addini("blumfeld_settings", "KEY=VALUE lines for the server.properties of all test clusters", "linelist")
 
 
 def pytest_configure(config: "pytest.Config") -> None:
@@ -56,39 +82,85 @@ def pytest_configure(config: "pytest.Config") -> None:
     if external and not all(re.fullmatch(r".+:\d+", address) for address in external.split(",")):
         raise pytest.UsageError(f"--blumfeld-bootstrap={external}: expected a comma-separated list of HOST:PORT")
     config.addinivalue_line("markers", _MARKER)
-    _clusters[config] = []
-    _specs[config] = {}
+    _runs[config] = _Run(_project_settings(config))
+
+
+def pytest_unconfigure(config: "pytest.Config") -> None:
+    _runs.pop(config, None)
+
+
+def _project_settings(config: "pytest.Config") -> dict[str, str]:
+    settings = {}
+    for line in config.getini("blumfeld_settings"):
+        key, equals, value = line.partition("=")
+        if not equals:
+            raise pytest.UsageError(f"blumfeld_settings has {line!r}: expected lines such as num.partitions=3")
+        settings[key.strip()] = value.strip()
+    return settings
 
 
 def pytest_generate_tests(metafunc: "pytest.Metafunc") -> None:
     """Parametrize the cluster fixture from the marker, so that pytest groups tests that need the same cluster."""
-    if "blumfeld_cluster" not in metafunc.fixturenames:
-        return
-    options = _marker_options(metafunc.definition)
-    if "nodes" in options or "settings" in options or options.get("faults"):
-        spec = _ClusterSpec(options.get("nodes", _NODES), options.get("settings", {}), options.get("faults", False))
-        # pytest reuses a fixture only if the parameter is the same object.
-        spec = _specs[metafunc.config].setdefault(repr(spec), spec)
+    if "blumfeld_cluster" in metafunc.fixturenames and (spec := _spec_of(metafunc.definition)):
         metafunc.parametrize("blumfeld_cluster", [spec], ids=[repr(spec)], indirect=True, scope="session")
 
 
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """Tear down a cluster that does not fit the test.
+
+    pytest does that only if the fixture's parameter changes. The parameter lacks the marks of a `pytest.param`, and
+    there is none for a `TestCase` or for `getfixturevalue`.
+    """
+    run = _runs[item.config]
+    run.wanted = _spec_of(item)
+    may_reuse = not run.is_parametrized or "blumfeld_cluster" in getattr(item, "fixturenames", ())
+    if run.is_broken:
+        run.is_broken = False
+        run.finish(*_CLUSTER_FIXTURES)
+    elif may_reuse and run.wanted is not run.provided:
+        run.finish("blumfeld_cluster")
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_fixture_setup(fixturedef: "pytest.FixtureDef[Any]", request: Any) -> None:
+    if fixturedef.argname in _CLUSTER_FIXTURES and fixturedef.func.__module__ == __name__:
+        _runs[request.config].finishers[fixturedef.argname] = lambda: fixturedef.finish(request)
+
+
+def _spec_of(test: pytest.Item) -> _ClusterSpec | None:
+    options = _marker_options(test)
+    if not ("nodes" in options or "settings" in options or options.get("faults")):
+        return None
+    spec = _ClusterSpec(options.get("nodes", _NODES), options.get("settings", {}), options.get("faults", False))
+    # pytest reuses a fixture only if the parameter is the same object.
+    return _runs[test.config].specs.setdefault(repr(spec), spec)
+
+
 def _marker_options(test: pytest.Item) -> dict[str, Any]:
-    """Merge the marker arguments of a test, its class and its module. The closest marker wins."""
+    """Merge the markers of a test's module, class, function and parameter. For each key, the closest marker wins."""
+    # pytest lists the marks of a parameter as if they were farther away than those of the function.
+    of_parameter = [each for each in getattr(getattr(test, "callspec", None), "marks", ()) if each.name == "blumfeld"]
     options: dict[str, Any] = {}
-    for marker in reversed(list(test.iter_markers("blumfeld"))):
+    for marker in (*reversed(list(test.iter_markers("blumfeld"))), *of_parameter):
         if marker.args or not marker.kwargs.keys() <= {"nodes", "settings", "partitions", "faults"}:
             raise pytest.UsageError(f"{test.nodeid}: the marker is {_MARKER}")
-        options |= marker.kwargs
+        for name, value in marker.kwargs.items():
+            options[name] = {**options.get(name, {}), **value} if name == "settings" else value
     return options
 
 
 def _run_cluster(config: "pytest.Config", spec: _ClusterSpec) -> Iterator["Cluster"]:
-    from blumfeld.testing import local_cluster
+    from blumfeld.testing import ClusterWarning, local_cluster
+    from testkit.local.cluster import ignored_settings
 
-    with local_cluster(spec.nodes, settings=spec.settings, faults=spec.faults) as cluster:
-        _clusters[config].append(cluster)
+    run = _runs[config]
+    with local_cluster(spec.nodes, settings=run.project_settings | spec.settings, faults=spec.faults) as cluster:
+        # pytest hides the standard error of a test that passes.
+        for warning in ignored_settings(cluster._require_local().local):
+            warnings.warn(warning, ClusterWarning, stacklevel=1)
+        run.clusters.append(cluster)
         yield cluster
-        _clusters[config].remove(cluster)
+        run.clusters.remove(cluster)
 
 
 @pytest.fixture(scope="session")
@@ -101,7 +173,9 @@ def _blumfeld_default_cluster(request: "pytest.FixtureRequest") -> Iterator["Clu
 def blumfeld_cluster(request: "pytest.FixtureRequest") -> Iterator["Cluster"]:
     """A three-node cluster shared by the whole session; see `blumfeld.testing.Cluster`."""
     external = request.config.getoption("--blumfeld-bootstrap")
-    spec = getattr(request, "param", None)
+    run = _runs[request.config]
+    spec = run.provided = run.wanted
+    run.is_parametrized = hasattr(request, "param")
     if external and spec is not None:
         pytest.skip(f"the test needs {spec}, but --blumfeld-bootstrap={external} cannot be reconfigured")
     elif external:
@@ -166,7 +240,9 @@ def pytest_runtest_makereport(item: pytest.Item, call: "pytest.CallInfo[None]") 
     report: pytest.TestReport = (yield).get_result()
     if call.when == "setup":
         _test_start_times[item] = call.start
-    cluster: Cluster | None = getattr(item, "funcargs", {}).get("blumfeld_cluster")
+    if call.when == "teardown" and report.passed and (error := _healing_errors.get(item)):
+        report.outcome, report.longrepr = "failed", error
+    cluster: Cluster | None = (getattr(item, "funcargs", None) or {}).get("blumfeld_cluster")
     if report.failed and cluster is not None and cluster.is_local:
         report.sections.append(("controller decisions during the test", _decisions(cluster, _test_start_times[item])))
 
@@ -187,9 +263,14 @@ def _decisions(cluster: "Cluster", since: float) -> str:
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_teardown(item: pytest.Item) -> None:
     """Heal the clusters before fixture teardown, so that teardown and the next test see healthy nodes."""
-    for cluster in _clusters[item.config]:
-        cluster.forget_acknowledged()
-        cluster.heal()
+    run = _runs[item.config]
+    for cluster in () if run.is_broken else run.clusters:
+        try:
+            cluster._end_test()
+        except Exception as error:
+            # An exception in this hook would keep pytest from tearing the test down.
+            run.is_broken = True
+            _healing_errors[item] = f"the cluster cannot be healed, so the next test gets a new one: {error}"
 
 
 def topic_name(test: str) -> str:

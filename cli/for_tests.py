@@ -35,7 +35,9 @@ def _wait_ms(target: Target) -> int:
 async def wait(target: Target, group: str, members: int | None, topics: Sequence[str], *, consumed: bool) -> None:
     async with _connected(target) as admin:
         if consumed:
-            await groups.wait_until_consumed(admin, replace(target, timeout_ms=_wait_ms(target)), group, topics)
+            read = await groups.wait_until_consumed(admin, replace(target, timeout_ms=_wait_ms(target)), group, topics)
+            if not topics:
+                echo(one_line(f"waited only for the topics that {group} shows: {', '.join(sorted(read))}"), err=True)
         else:
             await groups.wait_for_members(admin, group, members, _wait_ms(target))
 
@@ -61,5 +63,7 @@ async def compact(target: Target, topic: str) -> None:
 
 async def reset_cluster(registry: RegistryTarget, *, keep_topics: bool) -> None:
     async with _connected(registry.target) as admin:
-        await reset(admin, registry.open, _wait_ms(registry.target), keep_topics=keep_topics)
+        target = replace(registry.target, timeout_ms=_wait_ms(registry.target))
+        if warning := await reset(admin, registry.open, target, keep_topics=keep_topics):
+            echo(f"warning: {one_line(warning)}", err=True)
     echo(f"deleted all groups{' and records' if keep_topics else ', topics and subjects'}")

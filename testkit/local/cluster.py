@@ -221,10 +221,14 @@ def add_missing_leases(nodes: Sequence[LocalNode]) -> None:
             reconfigure_node(node, _LEASE)
 
 
+def ignored_settings(cluster: LocalCluster) -> list[str]:
+    """Return a warning for each key that the nodes ignore, which they only write to their logs."""
+    return [printable(each) for each in BrokerProperties.of(cluster.nodes[0].settings()).warnings]
+
+
 def print_ignored_settings(cluster: LocalCluster) -> None:
-    """Warn on standard error of the keys that the nodes ignore, which they only write to their logs."""
-    for warning in BrokerProperties.of(cluster.nodes[0].settings()).warnings:
-        print(f"warning: {printable(warning)}", file=sys.stderr)
+    for warning in ignored_settings(cluster):
+        print(f"warning: {warning}", file=sys.stderr)
 
 
 def set_metrics_ports(cluster: LocalCluster, first_port: int) -> None:

@@ -210,7 +210,7 @@ def wait_until_in_service(
     while waiting := [n for n in waiting if not expected <= live_brokers(HOST, n.port, cluster.cluster_id)]:
         for node in waiting:
             if has_exited(node):
-                raise ClusterError(f"node {node.node_id} exited during startup; {node.log_file} says\n{_tail(node)}")
+                raise startup_error(node)
         if time.monotonic() - started_at > READY_TIMEOUT_S:
             ids = ", ".join(str(node.node_id) for node in waiting)
             subject = f"node {ids} is" if len(waiting) == 1 else f"nodes {ids} are"
@@ -236,6 +236,10 @@ def fork_node(node: LocalNode, *, parent_death_signal: int | None) -> int:
     """
     main = partial(_node_main, node)
     return fork(f"node-{node.node_id}", main, parent_death_signal=parent_death_signal, new_group=True)
+
+
+def startup_error(node: LocalNode) -> ClusterError:
+    return ClusterError(f"node {node.node_id} exited during startup; {node.log_file} says\n{_tail(node)}")
 
 
 def _tail(node: LocalNode) -> str:

@@ -5,16 +5,18 @@ This module imports little, to keep the startup of test suites and of `blumfeld 
 
 import json
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
 import threading
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import IO, Any
 
 from testkit.local.cluster import ClusterError, LocalCluster, load, print_ignored_settings
+from testkit.temporary.defaults import TEST_SETTINGS
 from tools.local_cluster import DIRECTORY_VARIABLE, TEST_DIRECTORY_PREFIX
 
 #: Timeout for the helper process to kill its nodes and exit.
@@ -29,10 +31,15 @@ class ClusterHandle:
         self._helper = helper
         self._stderr_file = stderr_file
         self._lock = threading.Lock()
+        self._is_response_unread = False
 
     def start(self, node_id: int) -> float:
         """Start a stopped node, wait until it is in service and return the elapsed seconds. Raises ClusterError."""
-        return float(self._call({"start": node_id})["seconds"])
+        return self.start_nodes([node_id], awaited=[node_id])
+
+    def start_nodes(self, node_ids: Collection[int], *, awaited: Collection[int]) -> float:
+        """Like `start`, but wait only until the nodes run, and until those in `awaited` are in service."""
+        return float(self._call({"start": sorted(node_ids), "awaited": sorted(awaited)})["seconds"])
 
     def start_proxy(self) -> None:
         """Raises ClusterError."""
@@ -55,12 +62,22 @@ class ClusterHandle:
     def _call(self, command: Mapping[str, Any]) -> dict[str, Any]:
         assert self._helper.stdin is not None, "the helper was started with pipes"
         with self._lock:
+            if self._is_response_unread:
+                # The previous call was interrupted.
+                with suppress(ClusterError):
+                    self._take_response()
             try:
                 self._helper.stdin.write(json.dumps(command) + "\n")
                 self._helper.stdin.flush()
             except (OSError, ValueError):
                 raise ClusterError("this cluster has been shut down") from None
-            return _read_response(self._helper, self._stderr_file)
+            return self._take_response()
+
+    def _take_response(self) -> dict[str, Any]:
+        self._is_response_unread = True
+        line = _read_line(self._helper, self._stderr_file)
+        self._is_response_unread = False
+        return _parse_response(line)
 
 
 def variables_for(bootstrap_servers: str, handle: ClusterHandle | None) -> dict[str, str]:
@@ -90,11 +107,9 @@ def helper_cluster(
     """
     if not hasattr(os, "fork"):
         raise ClusterError("a local cluster needs Linux or macOS -> use WSL, or a container and --blumfeld-bootstrap")
-    with (
-        tempfile.TemporaryDirectory(prefix=TEST_DIRECTORY_PREFIX, ignore_cleanup_errors=True) as directory,
-        tempfile.TemporaryFile("w+") as stderr_file,
-    ):
-        assignments = [f"{key}={value}" for key, value in settings.items()]
+    with tempfile.TemporaryFile("w+") as stderr_file:
+        owner, directory = os.getpid(), tempfile.mkdtemp(prefix=TEST_DIRECTORY_PREFIX)
+        assignments = [f"{key}={value}" for key, value in {**TEST_SETTINGS, **settings}.items()]
         arguments = [directory, f"{nodes}:{port or 0}:{registry_port or 0}", *assignments]
         helper = subprocess.Popen(
             [sys.executable, "-P", "-m", f"{__package__}.cluster_process", *arguments],
@@ -106,7 +121,7 @@ def helper_cluster(
             start_new_session=True,
         )
         try:
-            _read_response(helper, stderr_file)
+            _parse_response(_read_line(helper, stderr_file))
             cluster = load(Path(directory))
             print_ignored_settings(cluster)
             handle = ClusterHandle(cluster, helper, stderr_file)
@@ -114,15 +129,22 @@ def helper_cluster(
                 handle.start_proxy()
             yield handle
         finally:
-            _stop_helper(helper)
+            # A forked child that exits must leave the cluster to its parent.
+            if os.getpid() == owner:
+                _stop_helper(helper)
+                shutil.rmtree(directory, ignore_errors=True)
 
 
-def _read_response(helper: "subprocess.Popen[str]", stderr_file: IO[str]) -> dict[str, Any]:
+def _read_line(helper: "subprocess.Popen[str]", stderr_file: IO[str]) -> str:
     assert helper.stdout is not None, "the helper was started with pipes"
-    line = helper.stdout.readline()
+    line: str = helper.stdout.readline()
     if not line:
         stderr_file.seek(0)
         raise ClusterError(f"the cluster's helper process has exited:\n{stderr_file.read().strip()}")
+    return line
+
+
+def _parse_response(line: str) -> dict[str, Any]:
     response: dict[str, Any] = json.loads(line)
     if "error" in response:
         raise ClusterError(response["error"])
@@ -133,6 +155,8 @@ def _stop_helper(helper: "subprocess.Popen[str]") -> None:
     assert helper.stdin is not None, "the helper was started with pipes"
     with helper:
         try:
+            # A forked child may hold the pipe open, and a helper that waits for a node does not read it.
+            helper.terminate()
             helper.stdin.close()
             helper.wait(_EXIT_TIMEOUT_S)
         except BrokenPipeError:

@@ -33,7 +33,7 @@ from testkit.local.free_ports import free_ports
 from testkit.local.proxy_process import start_proxy, stop_proxy
 from testkit.local.registry_process import start_registry, stop_registry
 from testkit.local.rest_proxy_process import start_rest_proxy, stop_rest_proxy
-from testkit.local.up import fork_node, wait_until_in_service
+from testkit.local.up import fork_node, startup_error, wait_until_in_service
 
 #: Commands are much shorter than this, so each arrives in one read.
 _COMMAND_BYTES_MAX = 4096
@@ -74,12 +74,13 @@ def _run_cluster(
     try:
         if not handler.respond(lambda: _start_servers(cluster, registry_port)):
             return 1
-        if not handler.respond(lambda: handler.start(cluster.nodes, started_at)):
+        if not handler.respond(lambda: handler.start(cluster.nodes, cluster.nodes, started_at)):
             return 1
         while command := _next_command(parent):
             handler.run(command)
         return 0
     finally:
+        signal.signal(signal.SIGTERM, signal.SIG_IGN)
         stop_registry(cluster)
         stop_rest_proxy(cluster)
         stop_proxy(cluster)
@@ -101,8 +102,9 @@ class _CommandHandler:
     def run(self, command: Mapping[str, Any]) -> None:
         """Execute a command and write its response."""
         match command:
-            case {"start": int(node_id)}:
-                self.respond(lambda: self.start([self._cluster.node(node_id)], time.monotonic()))
+            case {"start": list(stopped), "awaited": list(awaited)}:
+                node = self._cluster.node
+                self.respond(lambda: self.start([*map(node, stopped)], [*map(node, awaited)], time.monotonic()))
             case {"start_proxy": True}:
                 self.respond(self._start_proxy)
             case {"decisions_since_ms": int(since_ms)}:
@@ -121,15 +123,22 @@ class _CommandHandler:
             _write_response(self._response_fd, result)
         return True
 
-    def start(self, nodes: Sequence[LocalNode], started_at: float) -> dict[str, Any]:
-        """Start stopped nodes and wait until clients can use them. Raises ClusterError."""
+    def start(self, nodes: Sequence[LocalNode], awaited: Sequence[LocalNode], started_at: float) -> dict[str, Any]:
+        """Start stopped nodes and wait until clients can use the `awaited` ones. Raises ClusterError."""
         reap()
         for node in nodes:
             if node.pid is not None:
                 raise ClusterError(f"node {node.node_id} is already running (pid {node.pid})")
         # The nodes are killed when this process exits, however it exits.
         pids = {node: fork_node(node, parent_death_signal=signal.SIGKILL) for node in nodes}
-        wait_until_in_service(self._cluster, nodes, lambda node: os.waitpid(pids[node], os.WNOHANG)[0] != 0)
+        for node, pid in pids.items():
+            while node.pid != pid:
+                if _has_exited(pid):
+                    raise startup_error(node)
+                time.sleep(0.002)
+        wait_until_in_service(
+            self._cluster, awaited, lambda node: _has_exited(pids[node]) if node in pids else node.pid is None
+        )
         return {"seconds": round(time.monotonic() - started_at, 3)}
 
     def _start_proxy(self) -> dict[str, Any]:
@@ -151,6 +160,10 @@ class _CommandHandler:
         except KafkaError as error:
             _write_response(self._response_fd, {"error": str(error)})
         return 0
+
+
+def _has_exited(pid: int) -> bool:
+    return os.waitpid(pid, os.WNOHANG)[0] != 0
 
 
 def _next_command(parent: int) -> dict[str, Any] | None:

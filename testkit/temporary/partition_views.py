@@ -7,7 +7,12 @@ from collections.abc import Iterable, Mapping
 from typing import Final
 
 from cluster.ids import TopicPartition
-from cluster.wire.messages.metadata import MetadataRequest, MetadataResponse, MetadataResponsePartition
+from cluster.wire.messages.metadata import (
+    MetadataRequest,
+    MetadataRequestTopic,
+    MetadataResponse,
+    MetadataResponsePartition,
+)
 from testkit.local.readiness import send_request
 
 #: The first Metadata version with leader epochs, which all current brokers support.
@@ -16,15 +21,17 @@ _VERSION: Final = 7
 View = Mapping[TopicPartition, MetadataResponsePartition]
 
 
-def view_of(host: str, port: int) -> View | None:
-    """Return all partitions as the broker at `host`:`port` reports them, or None if it does not respond."""
-    response = send_request(host, port, MetadataRequest(topics=None), MetadataResponse, _VERSION)
+def view_of(host: str, port: int, topic: str | None = None) -> View | None:
+    """Return the partitions of `topic`, by default all, as a broker reports them, or None if it does not respond."""
+    topics = None if topic is None else [MetadataRequestTopic(name=topic)]
+    request = MetadataRequest(topics=topics, allow_auto_topic_creation=False)
+    response = send_request(host, port, request, MetadataResponse, _VERSION)
     if response is None:
         return None
     return {
-        TopicPartition(topic.name or "", partition.partition_index): partition
-        for topic in response.topics
-        for partition in topic.partitions
+        TopicPartition(each.name or "", partition.partition_index): partition
+        for each in response.topics
+        for partition in each.partitions
     }
 
 
@@ -33,6 +40,19 @@ def leader_in(views: Iterable[View | None], topic: str, partition: int) -> int |
     states = [view[key] for view in views if view is not None and (key := TopicPartition(topic, partition)) in view]
     latest = max(states, key=lambda each: each.leader_epoch, default=None)
     return None if latest is None or latest.leader_id < 0 else latest.leader_id
+
+
+def can_commit(views: Iterable[View | None], failed: set[int], min_insync_replicas: int) -> bool:
+    """Return whether each partition has enough in-sync replicas in all views, and none of those has failed."""
+    return all(
+        view is not None
+        and all(
+            failed.isdisjoint(each.isr_nodes)
+            and len(each.isr_nodes) >= min(min_insync_replicas, len(each.replica_nodes))
+            for each in view.values()
+        )
+        for view in views
+    )
 
 
 def out_of_sync(views: Iterable[View | None]) -> list[str]:

@@ -60,11 +60,6 @@ _SETTINGS: Final = {
     "share.coordinator.state.topic.num.partitions": "1",
     "group.initial.rebalance.delay.ms": "0",
     "group.streams.initial.rebalance.delay.ms": "0",
-    **{
-        f"group.{kind}.{bound}heartbeat.interval.ms": "500"
-        for kind in ("consumer", "share", "streams")
-        for bound in ("", "min.")
-    },
 }
 _ATTEMPTS_MAX: Final = 3
 _NO_VERDICT: Final = (Undecided, KafkaError, ClusterError, OSError)

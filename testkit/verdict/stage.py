@@ -8,7 +8,7 @@ import signal
 import sys
 import tempfile
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
 from typing import IO, Final
@@ -132,7 +132,7 @@ class Stage:
     async def reset(self) -> None:
         """Return to empty topics, no groups and no state."""
         self.log.truncate(0)
-        await reset(self.admin, None, self.plan.timeout_ms, keep_topics=False)
+        await reset(self.admin, None, replace(self.target, timeout_ms=self.plan.timeout_ms), keep_topics=False)
         await self.sink_relay.cut_all()
         for directory in (self._state_directory, self.second_state_directory):
             shutil.rmtree(directory, ignore_errors=True)

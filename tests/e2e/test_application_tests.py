@@ -68,6 +68,19 @@ def test_read_shows_extra_records_and_counts_missing_ones_also_in_an_event_loop(
         cluster.read("read", 4, timeout_s=2)
 
 
+def test_a_topic_that_nobody_has_created_has_no_records(cluster):
+    assert cluster.read("absent") == []
+    with pytest.raises(ClusterError, match="UNKNOWN_TOPIC"):
+        cluster.read("absent", 1, timeout_s=2)
+
+
+def test_send_takes_headers_as_pairs_and_refuses_a_key_without_a_value(cluster):
+    cluster.send("pairs", "a", headers=[("h", "1"), ("h", b"2")])
+    assert list(cluster.read("pairs")[0].headers) == [("h", b"1"), ("h", b"2")]
+    with pytest.raises(ClusterError, match="None for a tombstone"):
+        cluster.send("pairs", key="k")
+
+
 def test_markers_and_aborted_records_need_not_be_consumed(cluster, config):
     with (
         cluster.topic("paid", 2),

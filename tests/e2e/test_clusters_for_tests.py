@@ -72,6 +72,38 @@ def test_a_misspelled_setting_is_named(tmp_path, capsys):
         blumfeld("down", "--dir", str(tmp_path))
 
 
+def test_a_cluster_that_cannot_be_healed_fails_its_test_and_is_replaced(tmp_path):
+    source = """
+import pathlib
+import pytest
+
+pytestmark = pytest.mark.blumfeld(nodes=1, settings={"num.partitons": 6})
+
+def test_that_ruins(blumfeld_cluster, blumfeld_topic):
+    blumfeld_cluster.kill(1)
+    pathlib.Path(blumfeld_cluster.environment["BLUMFELD_DIR"], "node-1", "server.properties").write_text("node.id=x")
+
+def test_that_comes_after(blumfeld_cluster, blumfeld_topic):
+    blumfeld_cluster.send(blumfeld_topic, "a")
+"""
+    output = pytest_on(tmp_path, source)
+    assert re.search(r"2 passed, \d warnings?, 1 error", output), output
+    assert "ERROR at teardown of test_that_ruins" in output
+    assert "ClusterWarning: num.partitons is not a known key" in output
+
+
+def test_a_forked_child_that_exits_leaves_the_cluster_to_its_parent():
+    program = """
+import os, sys
+from blumfeld.testing import local_cluster
+
+with local_cluster(1) as cluster:
+    os.waitpid(os.fork() or sys.exit(), 0)
+    cluster.send("orders", "a")
+"""
+    subprocess.run([sys.executable, "-c", program], check=True, timeout=120)
+
+
 def test_each_xdist_worker_has_its_own_cluster(tmp_path):
     # Each worker keeps its cluster until the other has one too. Otherwise both could get the same ports in turn.
     source = """

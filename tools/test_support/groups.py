@@ -39,8 +39,11 @@ async def wait_for_members(admin: Admin, group: str, members: int | None, timeou
     await wait_until(obstacle, timeout_ms)
 
 
-async def wait_until_consumed(admin: TopicAdmin, target: Target, group: str, topics: Collection[str]) -> None:
-    """Wait until the group has committed the present records of `topics`, by default of all topics that it reads."""
+async def wait_until_consumed(admin: TopicAdmin, target: Target, group: str, topics: Collection[str]) -> set[str]:
+    """Wait until the group has committed the present records of `topics`, by default of all topics that it shows.
+
+    Return those topics. librdkafka hides a subscribed topic from a classic group until it has seen that topic.
+    """
     ends: dict[str, dict[TopicPartition, int]] = {}
 
     async def obstacle() -> str | None:
@@ -70,6 +73,7 @@ async def wait_until_consumed(admin: TopicAdmin, target: Target, group: str, top
     )
     async with Consumer(config) as consumer:
         await wait_until(obstacle, target.timeout_ms)
+    return set(ends)
 
 
 async def _has_records(consumer: Consumer, partition: TopicPartition, start: int, end: int) -> bool:
