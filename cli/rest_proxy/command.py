@@ -37,6 +37,7 @@ from tools.registry_target import RegistryTarget
     help="Whether a read names a Protobuf field orderId (json), order_id (schema), or in both ways.",
 )
 @click.option("--allow-anonymous", is_flag=True, help="Ask for no login, and use that of the client settings.")
+@click.option("--allow-topic-creation", is_flag=True, help="Let callers create topics with POST /v3/clusters/C/topics.")
 @click.option("--registry-logins", is_flag=True, help="Log in to an HTTPS registry as the caller, as to the cluster.")
 @click.option("--socket", "descriptor", type=int, hidden=True, help="A listening socket that `up` passes on.")
 @target_options
@@ -49,6 +50,7 @@ def rest_proxy(
     hosts: tuple[str, ...],
     protobuf_names: str,
     allow_anonymous: bool,
+    allow_topic_creation: bool,
     registry_logins: bool,
     descriptor: int | None,
     registry: RegistryTarget,
@@ -78,6 +80,7 @@ def rest_proxy(
             certificate=CertificateStores(key_store=store, trust_store=None) if key_store else None,
             guard=WebPageGuard(hosts, origins, own_hosts=[host], origin_option="--allow-origin"),
             protobuf_names=protobuf_names,
+            creates_topics=allow_topic_creation,
             allows_anonymous=allow_anonymous,
         )
         settings.check(host)

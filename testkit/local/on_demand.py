@@ -62,14 +62,16 @@ def start(
             time.sleep(0.001)
 
 
-def start_api(cluster: LocalCluster, command: str, port: int | None, default_port: int, *, detach: bool) -> str:
+def start_api(
+    cluster: LocalCluster, command: str, port: int | None, default_port: int, *flags: str, detach: bool
+) -> str:
     """Start the registry or the REST proxy, with HTTPS if the cluster is secured. Return its URL. Raises OSError."""
     stop(cluster, command)
     listener = listen(HOST, port, default_port)
     is_secure = has_secure_clients(cluster.directory)
     url = f"{'https' if is_secure else 'http'}://{HOST}:{listener.getsockname()[1]}"
     arguments = ["--key-store", str(cluster.nodes[0].directory / "node.pem")] if is_secure else []
-    start(cluster, command, listener, detach=detach, arguments=arguments)
+    start(cluster, command, listener, detach=detach, arguments=[*arguments, *flags])
     return url
 
 

@@ -12,7 +12,8 @@ _COMMAND: Final = "rest-proxy"
 
 def start_rest_proxy(cluster: LocalCluster, port: int | None, *, detach: bool) -> LocalCluster:
     """Fork the proxy's process, and return the cluster with its address. Raises OSError."""
-    return replace(cluster, rest_proxy_url=on_demand.start_api(cluster, _COMMAND, port, DEFAULT_PORT, detach=detach))
+    url = on_demand.start_api(cluster, _COMMAND, port, DEFAULT_PORT, "--allow-topic-creation", detach=detach)
+    return replace(cluster, rest_proxy_url=url)
 
 
 def stop_rest_proxy(cluster: LocalCluster) -> None:

@@ -9,6 +9,8 @@ import shutil
 import signal
 import socket
 import ssl
+import subprocess
+import sys
 import threading
 import time
 import uuid
@@ -656,6 +658,37 @@ def test_requests_run_as_their_user_on_a_secured_cluster_and_on_a_node_with_the_
 def test_unsafe_settings_open_no_port(options, message):
     refused = blumfeld("rest-proxy", "-b", "127.0.0.1:1", "--port", "0", *options.split(), check=False)
     assert (refused.stdout, message in refused.stderr) == ("", True), refused.stderr
+
+
+def test_v3_creates_a_topic_once_and_refuses_a_wrong_one(proxy):
+    path = f"/v3/clusters/{load(proxy.directory).cluster_id}/topics"
+    body = {"topic_name": "made", "partitions_count": 2, "configs": [{"name": "retention.ms", "value": 5000}]}
+    assert proxy.http.post(path, json=body | {"validate_only": True}).status_code == 200
+    response = proxy.http.post(path, json=body)
+    assert (response.status_code, response.json()) == (201, proxy.call("GET", response.headers["location"]))
+    assert proxy.call("GET", "/topics/made")["configs"]["retention.ms"] == "5000"
+    placed = proxy.call("POST", path, {"topic_name": "placed", "replicas_assignments": {"0": [1], "1": [1]}})
+    assert response.json()["partitions_count"] == placed["partitions_count"] == 2
+    for wrong in (body, {"topic_name": "a b"}, {"replication_factor": 2}, {"configs": [{"name": "a", "value": "1"}]}):
+        assert proxy.code("POST", path, {"topic_name": "wrong"} | wrong) == 40002
+    for wrong in (
+        {"topic_name": None},
+        {"partitions": 2},
+        {"replicas_assignments": {"1": [1]}},
+        {"validate_only": "y"},
+    ):
+        assert proxy.code("POST", path, {"topic_name": "wrong"} | wrong) == 42206
+
+
+def test_a_proxy_without_the_flag_creates_no_topic(proxy):
+    command = [sys.executable, "-P", "-m", "blumfeld", "rest-proxy", "--port", "0", "--dir", proxy.directory]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as server:
+        try:
+            url = f"{server.stdout.readline().split()[-1]}/v3/clusters/{load(proxy.directory).cluster_id}/topics"
+            response = proxy.http.post(url, json={"topic_name": "refused"})
+        finally:
+            server.kill()
+    assert (response.status_code, "--allow-topic-creation" in response.text) == (405, True)
 
 
 def test_no_acknowledged_record_is_lost_or_missed_while_leaders_and_the_proxy_are_killed(tmp_path):

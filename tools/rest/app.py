@@ -32,6 +32,7 @@ _PREFLIGHT_HEADERS: Final = [
 class App:
     def __init__(self, settings: RestSettings, *, needs_login: bool) -> None:
         self._guard = settings.guard
+        self._creates_topics = settings.creates_topics
         self._callers = Callers(settings, needs_login=needs_login)
         self._instances = Instances()
         self._budget = body_budget()
@@ -80,7 +81,8 @@ class App:
             if route.query and "instance" not in path:
                 check_spelling((name for name, _ in exchange.parameters), route.query.split())
             with self._shares.one_for(caller.user) if caller.user else nullcontext(), caller.in_use():
-                result = await route.handle(Call(exchange, path, caller, self._callers, self._instances))
+                call = Call(exchange, path, caller, self._callers, self._instances, self._creates_topics)
+                result = await route.handle(call)
             if result is None:
                 await exchange.respond(204)
             elif result is not RESPONDED:

@@ -26,6 +26,7 @@ class Call(NamedTuple):
     caller: Caller
     callers: Callers
     instances: Instances
+    may_create_topics: bool
 
     async def topic(self, name: str | None = None) -> TopicMetadata:
         """Describe a topic, by default that of the path."""

@@ -16,6 +16,7 @@ class Code(IntEnum):
     """Each code begins with its HTTP status."""
 
     BAD_REQUEST = 400
+    REFUSED_BY_KAFKA = 40002
     NOT_LOGGED_IN = 40101
     FORBIDDEN = 40301
     NOT_FOUND = 404

@@ -87,6 +87,15 @@ _SCHEMAS: Final = {
         fetch__min__bytes=_NUMBER,
         consumer__request__timeout__ms=_NUMBER,
     ),
+    "NewTopicV3": _object(
+        "topic_name",
+        topic_name=_TEXT,
+        partitions_count=_INTEGER,
+        replication_factor=_INTEGER,
+        replicas_assignments={"type": "object", "additionalProperties": _list(_NUMBER)},
+        configs=_list(_object("name", name=_TEXT, value=_or_null(_TEXT))),
+        validate_only=_BOOLEAN,
+    ),
     "OffsetRange": _object(beginning_offset=_NUMBER, end_offset=_NUMBER),
     "Offsets": _object(
         key_schema_id=_NULLABLE_NUMBER,
@@ -164,7 +173,7 @@ _MEDIA_TYPES: Final = {
     "Records": _WITH_FORMATS,
     "RecordList": _WITH_FORMATS,
     "Events": ("text/event-stream",),
-    **dict.fromkeys(("Any", "ListV3", "RecordV3", "ResourceV3", "WrittenV3"), ("application/json",)),
+    **dict.fromkeys(("Any", "ListV3", "NewTopicV3", "RecordV3", "ResourceV3", "WrittenV3"), ("application/json",)),
 }
 
 
@@ -191,7 +200,11 @@ def _operation(route: Route) -> _Schema:
         for name in route.query.split()
     ]
     success = {"description": "Done"}
-    responses = {"200": success | _content(route.response)} if route.response else {"204": success}
+    responses = (
+        dict.fromkeys(route.statuses.split(), success | _content(route.response))
+        if route.response
+        else {"204": success}
+    )
     return {
         "summary": route.summary,
         "parameters": in_path + in_query,

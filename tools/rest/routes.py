@@ -18,6 +18,8 @@ class Route(NamedTuple):
     request: str | None = None
     response: str | None = None
     query: str = ""
+    #: The statuses with which `response` comes.
+    statuses: str = "200"
 
 
 _TOPIC: Final = "/topics/{topic}"
@@ -47,6 +49,8 @@ ROUTES: Final = (
     Route("GET", "/v3/clusters", topics_v3.list_clusters, "Get the id of the cluster", None, "ListV3"),
     Route("GET", _CLUSTER, topics_v3.describe_cluster, "Describe the cluster", None, "ResourceV3"),
     Route("GET", f"{_CLUSTER}/topics", topics_v3.list_topics, "Describe all topics", None, "ListV3"),
+    Route("POST", f"{_CLUSTER}/topics", topics_v3.create_topic, "Create a topic, with --allow-topic-creation",
+          "NewTopicV3", "ResourceV3", statuses="200 201"),
     Route("GET", _CLUSTER + _TOPIC, topics_v3.describe_topic, "Describe a topic", None, "ResourceV3"),
     Route("GET", f"{_CLUSTER}{_TOPIC}/partitions", topics_v3.list_partitions, "Describe all partitions", None,
           "ListV3"),

@@ -38,6 +38,7 @@ class RestSettings:
     guard: WebPageGuard = field(default_factory=WebPageGuard)
     #: How reads name the fields of Protobuf messages; see `codec_of`.
     protobuf_names: str = "both"
+    creates_topics: bool = False
     allows_anonymous: bool = False
     #: How the user of these settings would set `allows_anonymous`.
     anonymous_option: str = "--allow-anonymous"

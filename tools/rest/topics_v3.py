@@ -1,14 +1,29 @@
-"""The routes of Confluent's v3 that describe the cluster, its topics and their partitions.
+"""The routes of Confluent's v3 that describe the cluster, its topics and their partitions, and that create a topic.
 
 A resource links only to those that this proxy serves.
 """
 
 from collections.abc import Iterable
-from typing import Any
+from contextlib import suppress
+from typing import Any, Final
 
 from client.network.metadata import PartitionMetadata, TopicMetadata
-from tools.rest.call import Call, Json, existing_partition
+from cluster.errors import ErrorCode, KafkaError
+from tools.rest import json_text
+from tools.rest.call import RESPONDED, Call, Json, existing_partition
 from tools.rest.errors import Code, RestError
+from tools.rest.new_topics import read_new_topic
+
+_REFUSALS: Final = {
+    ErrorCode.TOPIC_ALREADY_EXISTS,
+    ErrorCode.INVALID_TOPIC_EXCEPTION,
+    ErrorCode.INVALID_PARTITIONS,
+    ErrorCode.INVALID_REPLICATION_FACTOR,
+    ErrorCode.INVALID_REPLICA_ASSIGNMENT,
+    ErrorCode.INVALID_CONFIG,
+    ErrorCode.INVALID_REQUEST,
+    ErrorCode.POLICY_VIOLATION,
+}
 
 
 class _Resources:
@@ -26,15 +41,19 @@ class _Resources:
         return self._resource("Cluster", "", "", topics={"related": self._url("/topics")})
 
     def topic(self, topic: TopicMetadata) -> Json:
-        path = f"/topics/{topic.name}"
+        replicas = len(topic.partitions[0].replicas) if topic.partitions else 0
+        return self.topic_of(topic.name, len(topic.partitions), replicas, is_internal=topic.is_internal)
+
+    def topic_of(self, name: str, partitions: int, replicas: int, *, is_internal: bool = False) -> Json:
+        path = f"/topics/{name}"
         return self._resource(
             "Topic",
             path,
-            f"/topic={topic.name}",
-            topic_name=topic.name,
-            is_internal=topic.is_internal,
-            replication_factor=len(topic.partitions[0].replicas) if topic.partitions else 0,
-            partitions_count=len(topic.partitions),
+            f"/topic={name}",
+            topic_name=name,
+            is_internal=is_internal,
+            replication_factor=replicas,
+            partitions_count=partitions,
             partitions={"related": self._url(f"{path}/partitions")},
             authorized_operations=[],
         )
@@ -84,6 +103,29 @@ async def describe_cluster(call: Call) -> Json:
 async def list_topics(call: Call) -> Json:
     resources = await _resources(call)
     return resources.list_of("Topic", "/topics", map(resources.topic, await call.caller.admin.list_topics()))
+
+
+async def create_topic(call: Call) -> object:
+    if not call.may_create_topics:
+        message = "this proxy creates no topics -> start it with --allow-topic-creation"
+        raise RestError(Code.METHOD_NOT_ALLOWED, message, methods=["GET"])
+    resources = await _resources(call)
+    topic, validate_only = read_new_topic(await call.exchange.json())
+    try:
+        created = await call.caller.admin.create_topic(topic, validate_only=validate_only)
+    except KafkaError as error:
+        if error.code in _REFUSALS:
+            raise RestError(Code.REFUSED_BY_KAFKA, str(error)) from None
+        raise
+    resource = resources.topic_of(created.name, max(created.partitions, 0), max(created.replication_factor, 0))
+    if validate_only:
+        return resource
+    # The topic exists, even if the caller may not describe it.
+    with suppress(KafkaError):
+        await call.caller.admin.wait_for_topic(topic.name)
+    call.exchange.response_headers.append((b"location", resource["metadata"]["self"].encode()))
+    await call.exchange.respond_and_forget(201, json_text.dump(resource), "application/json")
+    return RESPONDED
 
 
 async def describe_topic(call: Call) -> Json:
