@@ -69,7 +69,7 @@ def provide(
     """Install the clients and, if `with_kafka`, Apache Kafka. Raises Missing."""
     if not Path("/proc/self/smaps_rollup").exists():
         raise Missing("the nodes' resource use is read from /proc, which only Linux has")
-    library = _library()
+    library = librdkafka()
     source = Path(__file__).with_name("pace.c")
     example = _LIBRDKAFKA / "examples" / "rdkafka_performance.c"
     wanted = [_go_program(program, "records") for program in (APPLICATION, WHOLE)]
@@ -81,11 +81,24 @@ def provide(
             _program(PACE, source, library),
         ]
     if with_kafka:
-        wanted.append(_jars(KAFKA, "-P!connectors", f"-Dkafka.version={KAFKA_VERSION}"))
+        wanted.append(_kafka())
     if with_mirror_maker:
         wanted.append(_jars(MIRROR_MAKER))
     if with_store:
         wanted.append(_Tool(KAFKA_STORE.name, ("mvn",), KAFKA_STORE.exists, _fetch_store))
+    _install(wanted, with_kafka)
+
+
+def provide_kafka() -> None:
+    """Install only Apache Kafka. Raises Missing."""
+    _install([_kafka()], with_kafka=True)
+
+
+def _kafka() -> _Tool:
+    return _jars(KAFKA, "-P!connectors", f"-Dkafka.version={KAFKA_VERSION}")
+
+
+def _install(wanted: Sequence[_Tool], with_kafka: bool) -> None:
     absent = [tool for tool in wanted if not tool.is_there()]
     # Report all missing programs at once, before any slow step.
     needs = dict.fromkeys(program for tool in absent for program in tool.needs)
@@ -111,7 +124,7 @@ def _check_java() -> None:
         raise Missing(f"Apache Kafka needs {_PROVIDED_BY['java']}; `java -version` says: {output.strip()[:200]}")
 
 
-def _library() -> Path:
+def librdkafka() -> Path:
     spec = find_spec("confluent_kafka")
     directory = Path(spec.origin).parents[1] if spec and spec.origin else ROOT
     found = sorted(directory.glob("confluent_kafka.libs/librdkafka*"))
