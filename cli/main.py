@@ -9,6 +9,7 @@ from typing import Any
 import click
 
 from cli.repeated_options import warn_of_repeated_options
+from cli.suggestions import check_command_exists
 from cluster import PACKAGE_PREFIX
 
 #: The sections of --help, each with its subcommands and their summaries.
@@ -133,6 +134,8 @@ class LazyGroup(click.Group):
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
+        if not ctx.resilient_parsing:
+            check_command_exists(self, ctx, args)
         name, command, rest = super().resolve_command(ctx, args)
         if command is not None and not ctx.resilient_parsing:
             warn_of_repeated_options(command, ctx, rest)

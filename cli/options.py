@@ -20,12 +20,16 @@ from cluster.config.properties import parse_properties
 from cluster.config.text import decode_text
 from cluster.config.values import ConfigError, did_you_mean
 from cluster.former_names import add_former_names
+from tools.default_cluster import known_cluster, running_cluster
 from tools.local_cluster import (
     CLIENT_FILE,
     CLUSTER_FILE,
+    DIRECTORY_VARIABLE,
+    IS_DEFAULT_KEY,
     LOCAL_DIRECTORY_KEY,
     find_temporary_cluster,
     has_own_cluster_file,
+    shell_path,
     with_live_authorities,
 )
 from tools.positions import duration_ms as duration_ms
@@ -44,17 +48,27 @@ _PROBE_TIMEOUT_S: Final = 0.5
 HELP_OPTIONS: Final = {"help_option_names": ["-h", "--help"]}
 
 
-class ClusterDirectory(click.Path):
-    """The type of a required option that names the directory of a local cluster."""
-
-    def __init__(self) -> None:
-        super().__init__(path_type=Path)
-
-    def get_missing_message(self, *_: object, **__: object) -> str:
-        return (
-            "This command works on a cluster of `blumfeld up`, and needs its directory. "
+def _given_or_known_cluster(ctx: click.Context, param: click.Parameter, directory: Path | None) -> Path | None:
+    if directory is not None or ctx.resilient_parsing:
+        return directory
+    if (directory := known_cluster()) is None:
+        raise click.UsageError(
+            "no cluster of `blumfeld up` is known -> pass its --dir, or start one: blumfeld up --detach\n"
             "For containers, use `docker compose kill`, `stop`, `start`, `pause` or `down` instead."
         )
+    click.echo(f"using the cluster in {directory}", err=True)
+    return directory
+
+
+#: For the commands that work only on a local cluster.
+directory_option: Final = click.option(
+    "--dir",
+    "directory",
+    type=click.Path(path_type=Path),
+    envvar=DIRECTORY_VARIABLE,
+    callback=_given_or_known_cluster,
+    help=f"The cluster's directory.  [env: {DIRECTORY_VARIABLE}; default: the cluster of `up`]",
+)
 
 
 def parse_duration(ctx: click.Context, param: click.Parameter, value: str) -> int:
@@ -112,8 +126,8 @@ _OPTIONS: Final = (
         multiple=True,
         metavar="HOST:PORT",
         help=f"A bootstrap broker; may be repeated or a comma list.  "
-        f"[env: {SERVERS_VARIABLE}; default: ./{CLUSTER_FILE}, else {DEFAULT_SERVER}-19094, "
-        f"else {DEFAULT_SERVE_ADDRESS}]",
+        f"[env: {SERVERS_VARIABLE}; default: ./{CLUSTER_FILE}, else the cluster of `up`, "
+        f"else {DEFAULT_SERVER}-19094, else {DEFAULT_SERVE_ADDRESS}]",
     ),
     click.option(
         "--dir", "directory", type=click.Path(path_type=Path), help="The directory of a local cluster, instead of -b."
@@ -207,6 +221,10 @@ def _resolve_target(
             local = _local_servers()
             servers = ",".join(local)
             directory = find_temporary_cluster(local[0], Path(tempfile.gettempdir()), os.getuid())
+            if directory is None and (directory := running_cluster()) is not None:
+                click.get_current_context().meta[IS_DEFAULT_KEY] = True
+                nodes = read_bootstrap_servers(directory)
+                servers = ",".join(filter(_is_listening, nodes.split(","))) or nodes
     click.get_current_context().meta[LOCAL_DIRECTORY_KEY] = directory
     if from_file is None:
         from_file = {} if directory is None else read_local_client_file(directory, settings)
@@ -270,7 +288,9 @@ def read_bootstrap_servers(folder: Path) -> str:
         servers = content["bootstrap_servers"]
         return servers if isinstance(servers, str) else ",".join(servers)
     except FileNotFoundError:
-        raise _no_cluster(f"there is no cluster in {folder} -> create one: blumfeld up --dir {folder}") from None
+        raise _no_cluster(
+            f"there is no cluster in {folder} -> create one: blumfeld up --dir {shell_path(folder)}"
+        ) from None
     except (OSError, ValueError, KeyError, TypeError) as error:
         raise _no_cluster(f"{folder / CLUSTER_FILE} cannot be read: {error}") from None
 

@@ -26,6 +26,12 @@ settings.register_profile(
 settings.load_profile("blumfeld")
 
 
+@pytest.fixture(scope="session", autouse=True)
+def _without_the_users_cluster(tmp_path_factory):
+    """A command without `--dir` must not find a cluster that the developer has started."""
+    os.environ["XDG_STATE_HOME"] = str(tmp_path_factory.mktemp("state"))
+
+
 def pytest_addoption(parser):
     parser.addoption("--piece", choices=[piece.name for piece in PIECES], help="run only the tests of this piece")
 

@@ -1,6 +1,7 @@
 """Inspects the directory of a local cluster, to find its client settings and to diagnose why it is unreachable."""
 
 import json
+import shlex
 from pathlib import Path
 from typing import Final
 
@@ -16,6 +17,17 @@ DIRECTORY_VARIABLE: Final = "BLUMFELD_DIR"
 TEST_DIRECTORY_PREFIX: Final = "blumfeld-test-"
 #: The key under which a command remembers the directory of its local cluster.
 LOCAL_DIRECTORY_KEY: Final = "blumfeld.folder"
+#: The key that is set if that directory is the default one, which the user has not named.
+IS_DEFAULT_KEY: Final = "blumfeld.is_default"
+
+
+def shell_path(path: Path) -> str:
+    """Return a path as one word of a command that a message suggests."""
+    return shlex.quote(str(path))
+
+
+def is_running(folder: Path) -> bool:
+    return any(_is_locked(lock) for lock in folder.glob("node-*/data/node.lock"))
 
 
 def restart_advice(folder: Path) -> str | None:
@@ -29,10 +41,10 @@ def restart_advice(folder: Path) -> str | None:
     if 2 * len(stopped) < len(ids):
         return None
     if len(stopped) == len(ids):
-        return f"none of its nodes is running; start them: blumfeld up --dir {folder} --detach"
+        return f"none of its nodes is running; start them: blumfeld up --dir {shell_path(folder)} --detach"
     return (
         f"{len(ids) - len(stopped)} of its {len(ids)} nodes are running, but a majority is needed; start another "
-        f"one: blumfeld node start {stopped[0]} --dir {folder}"
+        f"one: blumfeld node start {stopped[0]} --dir {shell_path(folder)}"
     )
 
 
@@ -84,7 +96,7 @@ def find_temporary_cluster(server: str, root: Path, user_id: int) -> Path | None
             has_server = server in str(content["bootstrap_servers"]).split(",")
         except (OSError, ValueError, KeyError, TypeError):
             continue
-        if has_server and any(_is_locked(lock) for lock in directory.glob("node-*/data/node.lock")):
+        if has_server and is_running(directory):
             return directory
     return None
 

@@ -31,6 +31,8 @@ class RegistryTarget:
     directory: Path | None = None
     url: str | None = field(default=None, repr=False)
     is_from_environment: bool = False
+    #: Whether `directory` was found without the user's naming it, and gives the registry.
+    is_default: bool = False
     authority_file: Path | None = None
     #: Whether the registry at `url` is the cluster's own, as that of a local cluster is.
     takes_cluster_login: bool = False

@@ -10,23 +10,14 @@ import click
 
 from cli.failures import EXIT_INTERRUPTED
 from cli.nodes.errors import reporting_errors
-from cli.options import HELP_OPTIONS, ClusterDirectory, parse_duration
+from cli.options import HELP_OPTIONS, directory_option, parse_duration
 from testkit.local import faults
 from testkit.local.chaos import REMEDIES, schedule
 from testkit.local.cluster import ClusterError, LocalCluster, LocalNode, load
-from tools.local_cluster import DIRECTORY_VARIABLE
 
 
 @click.command(context_settings=HELP_OPTIONS)
-@click.option(
-    "--dir",
-    "directory",
-    type=ClusterDirectory(),
-    required=True,
-    envvar=DIRECTORY_VARIABLE,
-    show_envvar=True,
-    help="The cluster's directory.",
-)
+@directory_option
 @click.option(
     "--duration",
     "duration_ms",

@@ -8,9 +8,8 @@ from typing import Any
 import click
 
 from cli.failures import EXIT_INTERRUPTED
-from cli.nodes.commands import directory_option
 from cli.nodes.errors import reporting_errors
-from cli.options import parse_duration
+from cli.options import directory_option, parse_duration
 from client.wording import count as counted
 from testkit.local.cluster import load
 from testkit.local.proxy_process import call_proxy

@@ -10,8 +10,8 @@ from typing import Any, TypeVar
 import click
 
 from cli.nodes.errors import reporting_errors
-from cli.options import ClusterDirectory, reduce_replicas_option, throttle_option
-from tools.local_cluster import DIRECTORY_VARIABLE
+from cli.options import directory_option, reduce_replicas_option, throttle_option
+from tools.local_cluster import shell_path
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -138,7 +138,12 @@ def keys(words: tuple[str, ...]) -> None:
 
 @click.command()
 @click.option("-n", "--nodes", type=click.IntRange(1, 99), help="Number of nodes in a new cluster.  [default: 3]")
-@click.option("--dir", "directory", type=PATH, help="The cluster's directory; by default a temporary one.")
+@click.option(
+    "--dir",
+    "directory",
+    type=PATH,
+    help="The cluster's directory.  [default: a temporary one; with --detach, ~/.local/state/blumfeld/cluster]",
+)
 @click.option(
     "--port",
     type=click.IntRange(1, 65000),
@@ -200,7 +205,7 @@ def up(
 
     \b
       blumfeld up                        three nodes on 127.0.0.1:19092-19094, deleted on exit
-      blumfeld up --dir lab --detach     keep running until: blumfeld down --dir lab
+      blumfeld up --detach               keep running until: blumfeld down
       blumfeld up -n 1 --set num.partitions=6
       blumfeld up --secure               a cluster with TLS, users and ACLs
     """
@@ -244,11 +249,11 @@ def demo(port: int | None) -> None:
         try:
             sys.exit(run_demo(port))
         except (DemoFailed, TimeoutError) as error:
-            raise click.ClickException(f"the demo failed: {error or 'the cluster took too long'}") from None
+            raise click.ClickException(f"the demo failed: {str(error) or 'the cluster took too long'}") from None
 
 
 @click.command()
-@click.option("--dir", "directory", type=ClusterDirectory(), required=True, help="The cluster's directory.")
+@directory_option
 def down(directory: Path) -> None:
     """Stop every node of a local cluster and keep its data."""
     from testkit.local.cluster import load, stop_all
@@ -278,15 +283,6 @@ def node() -> None:
 
 
 _NODE_ID = click.argument("node_id", metavar="N", type=int)
-directory_option = click.option(
-    "--dir",
-    "directory",
-    type=ClusterDirectory(),
-    envvar=DIRECTORY_VARIABLE,
-    show_envvar=True,
-    required=True,
-    help="The cluster's directory.",
-)
 
 
 @node.command()
@@ -302,7 +298,7 @@ def add(node_id: int | None, directory: Path) -> None:
 
     with reporting_errors("the node cannot be added"):
         added = add_node(load(directory), node_id)
-    click.echo(f"node {added} added; give it replicas with: blumfeld cluster balance --dir {directory}")
+    click.echo(f"node {added} added; give it replicas with: blumfeld cluster balance --dir {shell_path(directory)}")
 
 
 @node.command()

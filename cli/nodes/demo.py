@@ -4,6 +4,7 @@ Each step is printed as it happens. The nodes are started with `blumfeld up`, an
 """
 
 import asyncio
+import shutil
 import signal
 import subprocess
 import sys
@@ -38,6 +39,22 @@ class DemoFailed(Exception):
 
 def run_demo(port: int | None) -> int:
     """Run the demo and return 0 if no record was lost, duplicated or reordered. Raises DemoFailed and OSError."""
+    directory, has_failed = tempfile.mkdtemp(prefix="blumfeld-demo-"), False
+    try:
+        code = _run_nodes(directory, port)
+        has_failed = code == EXIT_LOST
+        return code
+    except Exception as error:
+        has_failed = not isinstance(error, BrokenPipeError)
+        raise
+    finally:
+        if has_failed and any(Path(directory).glob("node-*/node.log")):
+            click.echo(f"the logs of the nodes are kept in {directory}", err=True)
+        else:
+            shutil.rmtree(directory, ignore_errors=True)
+
+
+def _run_nodes(directory: str, port: int | None) -> int:
     # The clients would warn of the node that the demo kills.
     problem_log.silence()
     started_at = time.monotonic()
@@ -45,30 +62,29 @@ def run_demo(port: int | None) -> int:
     signals: list[int] = []
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, lambda received, _: signals.append(received))
-    with tempfile.TemporaryDirectory(prefix="blumfeld-demo-") as directory:
-        _print_step(started_at, "starting three nodes, each a controller and a broker")
-        blumfeld = [sys.executable, "-P", "-m", "blumfeld"]
-        up = [
-            *blumfeld,
-            "up",
-            "-n",
-            str(NODES),
-            "--dir",
-            directory,
-            "--port",
-            str(port or _free_ports()),
-            "--detach",
-            "--no-console",
-        ]
-        try:
-            started = subprocess.run(up, capture_output=True, text=True, check=False)
-            if started.returncode:
-                raise DemoFailed(started.stderr.strip() or started.stdout.strip())
-            cluster = load(Path(directory))
-            _print_step(started_at, f"the nodes are up: {cluster.bootstrap_servers}")
-            return asyncio.run(_run_until_signal(_Demo(cluster, started_at), signals))
-        finally:
-            subprocess.run([*blumfeld, "down", "--dir", directory], capture_output=True, check=False)
+    _print_step(started_at, "starting three nodes, each a controller and a broker")
+    blumfeld = [sys.executable, "-P", "-m", "blumfeld"]
+    up = [
+        *blumfeld,
+        "up",
+        "-n",
+        str(NODES),
+        "--dir",
+        directory,
+        "--port",
+        str(port or _free_ports()),
+        "--detach",
+        "--no-console",
+    ]
+    try:
+        started = subprocess.run(up, capture_output=True, text=True, check=False)
+        if started.returncode:
+            raise DemoFailed(started.stderr.strip() or started.stdout.strip())
+        cluster = load(Path(directory))
+        _print_step(started_at, f"the nodes are up: {cluster.bootstrap_servers}")
+        return asyncio.run(_run_until_signal(_Demo(cluster, started_at), signals))
+    finally:
+        subprocess.run([*blumfeld, "down", "--dir", directory], capture_output=True, check=False)
 
 
 async def _run_until_signal(demo: "_Demo", signals: list[int]) -> int:

@@ -32,6 +32,7 @@ from testkit.local.cluster import (
 )
 from testkit.local.faults import ProcessState
 from testkit.local.secure_clients import client_settings, has_secure_clients, rewrite_client_files
+from tools.local_cluster import shell_path
 
 _TIMEOUT_MS = 60_000
 _ELECTION_TIMEOUT_MS = 15_000
@@ -68,7 +69,9 @@ def remove_node(cluster: LocalCluster, node_id: int, *, throttle: int, reduce_re
     node = cluster.node(node_id)
     rest = _without(cluster, node)
     if not rest.nodes:
-        raise ClusterError(f"node {node_id} is the only node; stop it with: blumfeld down --dir {cluster.directory}")
+        raise ClusterError(
+            f"node {node_id} is the only node; stop it with: blumfeld down --dir {shell_path(cluster.directory)}"
+        )
     failures.run(_check_voters_can_change(cluster))
 
     async def retire() -> None:
@@ -92,7 +95,10 @@ def _advice_if_unfinished(cluster: LocalCluster, node_id: int) -> Iterator[None]
     try:
         yield
     except BaseException:
-        echo(f"node {node_id} exists; to finish: blumfeld node add {node_id} --dir {cluster.directory}", err=True)
+        echo(
+            f"node {node_id} exists; to finish: blumfeld node add {node_id} --dir {shell_path(cluster.directory)}",
+            err=True,
+        )
         raise
 
 
@@ -168,7 +174,9 @@ def _target(cluster: LocalCluster) -> Target:
 
 async def _check_voters_can_change(cluster: LocalCluster) -> None:
     if all(node.pid is None for node in cluster.nodes):
-        raise ClusterError(f"no node is running; start them: blumfeld up --dir {cluster.directory} --detach")
+        raise ClusterError(
+            f"no node is running; start them: blumfeld up --dir {shell_path(cluster.directory)} --detach"
+        )
     if all(faults.state_of(node) in (ProcessState.STOPPED, ProcessState.PAUSED) for node in cluster.nodes):
         raise _no_majority(cluster)
     async with Admin(_target(cluster).config()) as admin:
@@ -195,7 +203,7 @@ def _no_majority(cluster: LocalCluster) -> ClusterError:
     states = ", ".join(f"node {node.node_id} is {faults.state_of(node)}" for node in cluster.nodes)
     return ClusterError(
         f"a majority of the controllers must run and reach each other, but {states}; "
-        f"restore the majority with: blumfeld node start|resume|rejoin ID --dir {cluster.directory}"
+        f"start, resume or rejoin a node, as in: blumfeld node start ID --dir {shell_path(cluster.directory)}"
     )
 
 

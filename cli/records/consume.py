@@ -15,6 +15,8 @@ from client.schemas.records.decodings import DECODINGS
 from tools.registry_target import RegistryTarget
 
 if TYPE_CHECKING:
+    from cli.records.record_format import FilteredRender
+    from client.consumer.record_reader import ConsumerRecord
     from tools.reports.record_filter import RecordFilter
     from tools.search.selection import Selection
 
@@ -28,6 +30,7 @@ if TYPE_CHECKING:
     help="beginning, end, an offset, -N for the last N, 2026-03-01T12:00:00, @MILLISECONDS, 10m for ten minutes ago.  "
     "[default: end; with --until, --latest or --count-by, beginning]",
 )
+@click.option("--from-beginning", is_flag=True, help="Kafka's spelling of --from beginning.")
 @partitions_option
 @click.option("--tail", type=click.IntRange(min=0), metavar="N", help="Start with each partition's last N: --from -N.")
 @click.option(
@@ -66,7 +69,7 @@ if TYPE_CHECKING:
     "--decode/--raw",
     default=None,
     help="Print keys and values that have a schema id as JSON, or as stored.  [default: decode if a registry is known; "
-    "with only SCHEMA_REGISTRY_URL, on a terminal and for filters, counts and CSV]",
+    "without --registry or --dir, only on a terminal and for filters, counts and CSV]",
 )
 @click.option(
     "--key-as",
@@ -81,6 +84,7 @@ if TYPE_CHECKING:
 def consume(
     topics: tuple[str, ...],
     begin: str | None,
+    from_beginning: bool,
     partitions: tuple[int, ...],
     tail: int | None,
     group: str | None,
@@ -122,6 +126,10 @@ def consume(
       blumfeld consume orders --where "@.value.cents > 5000" --count-by status
       blumfeld consume users --latest --csv --columns name,address.city
     """
+    if from_beginning:
+        if begin is not None:
+            raise click.UsageError("--from and --from-beginning cannot be combined")
+        begin = "beginning"
     is_summary = latest or count_by is not None
     if is_summary and (group is not None or share is not None or limit is not None):
         raise click.UsageError("--latest and --count-by read to the end, and commit nothing -> omit -g, --share and -n")
@@ -156,8 +164,9 @@ def consume(
     printed_as_stored = []
     if decode is None:
         decode = registry.address() is not None
-        # The variable may be meant for the program that reads the pipe, and that program expects the stored bytes.
-        if decode and registry.is_from_environment and not (sys.stdout.isatty() or as_csv or count_by is not None):
+        # The command line names no registry, so the program that reads the pipe expects the stored bytes.
+        is_implied = registry.is_from_environment or registry.is_default
+        if decode and is_implied and not (sys.stdout.isatty() or as_csv or count_by is not None):
             printed_as_stored = [field for field, each in chosen.items() if each == "auto"]
             decode = not wanted.is_empty
     decodings = {field: "text" if each == "auto" and not decode else each for field, each in chosen.items()}
@@ -185,6 +194,8 @@ def consume(
         count_by=count_by,
         csv_columns=(columns or "") if as_csv else None,
     )
+    if exit_at_end and not (quiet or is_summary) and all(each is None for each in (begin, tail, until, group, share)):
+        click.echo("-e has started and stopped at the end -> for the existing records, add --from beginning", err=True)
 
 
 def start(
@@ -275,6 +286,8 @@ def start(
         from cli.records.schemas import decoding
 
         output = decoding(render, registry, decodings, wanted, printed_as_stored, needs_registry=needs_registry)
+    if registry is not None and registry.is_default and "value" in printed_as_stored and not quiet:
+        output = _with_decoding_hint(output)
     if share is not None:
         from cli.records import run_share
 
@@ -296,3 +309,17 @@ def start(
     is_search = wanted is not None or latest or count_by is not None
     results = Results(output, printer, latest=latest, is_search=is_search, notes=notes)
     failures.run(run_consume.consume(target, options, results, quiet=quiet))
+
+
+def _with_decoding_hint(render: "FilteredRender") -> "FilteredRender":
+    is_due = True
+
+    def render_with_hint(record: "ConsumerRecord") -> bytes | None:
+        nonlocal is_due
+        # A zero and four bytes of a small id.
+        if is_due and (value := record.value) and value[:2] == b"\0\0" and any(value[2:5]):
+            is_due = False
+            click.echo("values seem to have a schema id, and are printed as stored -> for JSON, add --decode", err=True)
+        return render(record)
+
+    return render_with_hint

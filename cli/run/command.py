@@ -229,7 +229,9 @@ def _run_chaos(
         return EXIT_INTERRUPTED
     if junit:
         junit.write_bytes(report.junit(results))
-    return report.exit_code(results)
+    if (code := report.exit_code(results)) == 0:
+        click.echo(report.meaning_of_a_pass(results), err=True)
+    return code
 
 
 def _input_files(inputs: tuple[str, ...]) -> dict[str, Path]:

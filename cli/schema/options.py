@@ -7,7 +7,7 @@ from typing import Any, TypeVar
 
 import click
 
-from tools.local_cluster import LOCAL_DIRECTORY_KEY
+from tools.local_cluster import IS_DEFAULT_KEY, LOCAL_DIRECTORY_KEY
 from tools.registry_target import URL_VARIABLE, RegistryTarget
 from tools.target import Target
 
@@ -26,6 +26,7 @@ def registry_options(command: F) -> F:
             directory=directory and directory.absolute(),
             url=registry_url or from_environment,
             is_from_environment=bool(from_environment),
+            is_default=IS_DEFAULT_KEY in context.meta and not (registry_url or from_environment),
             authority_file=registry_ca,
         )
         return command(registry=registry, **kwargs)

@@ -31,6 +31,7 @@ from cluster.host.steady_clock import steady_s
 from cluster.structures.value_class import value_class
 from node.runtime import node_lock
 from node.runtime.paths import PATH_KEYS, absolute, relative
+from tools.local_cluster import shell_path
 
 CLUSTER_FILE = "cluster.json"
 HOST = "127.0.0.1"
@@ -197,7 +198,7 @@ def load(directory: Path) -> LocalCluster:
         addresses = map(content.get, ("schema_registry_url", "faults_url", "proxy_servers", "rest_proxy_url"))
         return LocalCluster(directory, content["cluster_id"], nodes, *addresses)
     except FileNotFoundError:
-        advice = f"check --dir, or create one with: blumfeld up --dir {directory}"
+        advice = f"check --dir, or create one with: blumfeld up --dir {shell_path(directory)}"
         raise ClusterError(f"{directory.absolute()} holds no cluster; {advice}") from None
     except (ValueError, KeyError, TypeError) as error:
         raise ClusterError(f"{path} is not a valid cluster file: {error!r}") from None
@@ -338,7 +339,7 @@ def signal_node(node: LocalNode, signal_number: signal.Signals, *, whole_group: 
     """Send a signal to a node's parent process or its whole process group. Raises ClusterError if it is not running."""
     pid = node.pid
     if pid is None:
-        start = f"blumfeld node start {node.node_id} --dir {node.directory.parent}"
+        start = f"blumfeld node start {node.node_id} --dir {shell_path(node.directory.parent)}"
         raise ClusterError(f"node {node.node_id} is not running; start it with: {start}")
     if whole_group:
         os.killpg(pid, signal_number)

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from testkit.local import on_demand
 from testkit.local.cluster import HOST, ClusterError, LocalCluster
+from tools.local_cluster import shell_path
 
 _COMMAND: Final = "fault-proxy"
 _RESPONSE_TIMEOUT_S: Final = 60.0
@@ -50,7 +51,7 @@ def call_proxy(cluster: LocalCluster, path: str, fields: dict[str, Any] | None =
             response = connection.getresponse()
             content = json.load(response)
     except (OSError, HTTPException, ValueError) as error:
-        advice = f"start the cluster with: blumfeld up --faults --dir {cluster.directory}"
+        advice = f"start the cluster with: blumfeld up --faults --dir {shell_path(cluster.directory)}"
         raise ClusterError(f"the fault proxy does not respond ({error}) -> {advice}") from None
     if response.status != 200:
         raise ClusterError(content["error"])

@@ -1,6 +1,7 @@
 """`blumfeld up`: creates or loads a local cluster, forks its nodes, waits until it is ready and then monitors it."""
 
 import errno
+import json
 import os
 import shutil
 import signal
@@ -55,7 +56,8 @@ from testkit.local.secure_clients import (
     rewrite_client_files,
     secure_clients,
 )
-from tools.local_cluster import CLIENT_FILE
+from tools.default_cluster import default_directory, remember
+from tools.local_cluster import CLIENT_FILE, shell_path
 
 DEFAULT_NODES = 3
 #: Timeout for the cluster to become ready for clients.
@@ -87,8 +89,9 @@ def run_up(
 ) -> int:
     """Run `blumfeld up`, whose lines go to `write`, and return its exit code. Raises ClusterError and ConfigError."""
     started_at = time.monotonic()
-    if detach and directory is None:
-        raise ClusterError("--detach needs a directory, so that the cluster can be stopped later: add --dir DIR")
+    if is_default := detach and directory is None:
+        directory = default_directory()
+        directory.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     with ExitStack() as stack:
         if directory is None:
             directory = Path(tempfile.mkdtemp(prefix="blumfeld-"))
@@ -143,32 +146,32 @@ def run_up(
         if with_rest_proxy:
             cluster = start_rest_proxy(cluster, rest_proxy_port, detach=detach)
         cluster.save()
-        count = len(cluster.nodes)
-        write(f"{count} node{'s are' if count > 1 else ' is'} up after {time.monotonic() - started_at:.2f} s")
-        write(describe_build())
+        if is_default or cluster.nodes[0].port == DEFAULT_PORT:
+            remember(cluster.directory)
+        count, elapsed_s = len(cluster.nodes), time.monotonic() - started_at
+        # All is started before anything is printed, because the reader of a pipe may leave after one line.
+        login = console_url = None
         if has_secure_clients(directory):
             on_bootstrapped(cluster)
-            _print_client_settings(directory, rewrite_client_files(cluster), write)
-        else:
-            write(f"bootstrap servers: {cluster.bootstrap_servers}")
+            login = rewrite_client_files(cluster)
         if faults:
             wait_for_proxy(cluster)
-            write(f"bootstrap servers with faults: {cluster.proxy_servers}\nfaults API: {cluster.faults_url}")
-        if cluster.schema_registry_url:
-            write(f"schema registry: {cluster.schema_registry_url}")
-        if cluster.rest_proxy_url:
-            write(f"REST proxy: {cluster.rest_proxy_url}")
-        if (store := cluster.nodes[0].config().store) is not None:
-            write(f"object store: {store.url}")
-        if binds := [bind for node in cluster.nodes if (bind := node.config().metrics_bind)]:
-            write(f"metrics: {' '.join(f'http://{bind}/metrics' for bind in binds)}")
         if with_console:
             # A secured cluster's console acts as its super user, so other users of this machine must not reach it.
-            needs_token = has_secure_clients(directory)
-            url = start_console(cluster, listen(HOST, console_port), needs_token=needs_token, detach=detach)
-            write(f"console: {url}")
+            console_url = start_console(
+                cluster, listen(HOST, console_port), needs_token=login is not None, detach=detach
+            )
+        write(f"{count} node{'s are' if count > 1 else ' is'} up after {elapsed_s:.2f} s")
+        write(describe_build())
+        if login is None:
+            write(f"bootstrap servers: {cluster.bootstrap_servers}")
+        else:
+            _print_client_settings(directory, login, write)
+        _print_servers(cluster, console_url, write)
+        if is_default:
+            write(f"directory: {directory}")
         if detach:
-            write(f"stop them with: blumfeld down --dir {directory}")
+            write(f"stop them with: blumfeld down --dir {shell_path(directory)}")
             return 0
         write("Ctrl-C stops them")
         _monitor(cluster, pids, signals, write)
@@ -267,9 +270,10 @@ def _find_or_create(
         raise ClusterError(f"{directory} holds a cluster on port {cluster.nodes[0].port}, not {port}; omit --port")
     stopped = [node.node_id for node in cluster.nodes if node.pid is None]
     if len(stopped) < len(cluster.nodes):
-        advice = f"stop the cluster with: blumfeld down --dir {directory}"
+        advice = f"stop the cluster with: blumfeld down --dir {shell_path(directory)}"
         if stopped:
-            advice = f"start node {stopped[0]} with: blumfeld node start {stopped[0]} --dir {directory}; or {advice}"
+            start = f"blumfeld node start {stopped[0]} --dir {shell_path(directory)}"
+            advice = f"start node {stopped[0]} with: {start}\nor {advice}"
         raise ClusterError(f"the cluster in {directory} is already running; {advice}")
     if settings:
         reconfigure(cluster, settings)
@@ -278,16 +282,31 @@ def _find_or_create(
     return cluster
 
 
+def _print_servers(cluster: LocalCluster, console_url: str | None, write: Callable[[str], None]) -> None:
+    if cluster.faults_url:
+        write(f"bootstrap servers with faults: {cluster.proxy_servers}\nfaults API: {cluster.faults_url}")
+    if cluster.schema_registry_url:
+        write(f"schema registry: {cluster.schema_registry_url}")
+    if cluster.rest_proxy_url:
+        write(f"REST proxy: {cluster.rest_proxy_url}")
+    if (store := cluster.nodes[0].config().store) is not None:
+        write(f"object store: {store.url}")
+    if binds := [bind for node in cluster.nodes if (bind := node.config().metrics_bind)]:
+        write(f"metrics: {' '.join(f'http://{bind}/metrics' for bind in binds)}")
+    if console_url:
+        write(f"console: {console_url}")
+
+
 def _print_client_settings(directory: Path, settings: Mapping[str, str], write: Callable[[str], None]) -> None:
     """Print the client settings of a secured cluster. The password was generated for this cluster only."""
     write("clients log in over TLS:\n")
     for key, value in settings.items():
         write(f"  {key}={value}")
     write(f"""
-  blumfeld        blumfeld topic list --dir {directory}
-  Java, kafka-*   --command-config {directory / CLIENT_FILE}
-  librdkafka      kcat -F {directory / LIBRDKAFKA_FILE} -L
-  Python          Producer(json.load(open("{directory / JSON_FILE}")))
+  blumfeld        blumfeld topic list --dir {shell_path(directory)}
+  Java, kafka-*   --command-config {shell_path(directory / CLIENT_FILE)}
+  librdkafka      kcat -F {shell_path(directory / LIBRDKAFKA_FILE)} -L
+  Python          Producer(json.load(open({json.dumps(str(directory / JSON_FILE), ensure_ascii=False)})))
 """)
 
 
@@ -330,7 +349,7 @@ def _monitor(
             elif node is not None and node.pid is None:
                 write(
                     f"node {node.node_id} exited ({describe_exit(code)}); "
-                    f"start it again with: blumfeld node start {node.node_id} --dir {cluster.directory}"
+                    f"start it again with: blumfeld node start {node.node_id} --dir {shell_path(cluster.directory)}"
                 )
         if received in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
             write("stopping")

@@ -93,6 +93,13 @@ def summary(results: Sequence[Result]) -> str:
     return f"{word}: {', '.join(f'{counts[each]} {each}' for each in Verdict if counts[each]) or 'no scenario ran'}"
 
 
+def meaning_of_a_pass(results: Sequence[Result]) -> str:
+    """Explain the words of a passed run that read like failures."""
+    verdicts = {each.finding.verdict for each in results}
+    doubled = " Doubled records are allowed without --exactly-once." if Verdict.DOUBLED in verdicts else ""
+    return f'The program has passed.{doubled} "skipped" and "not tested" name limits of this test, and no faults.'
+
+
 def junit(results: Sequence[Result]) -> bytes:
     root = ElementTree.Element("testsuites")
     suite = ElementTree.SubElement(root, "testsuite", name="blumfeld run --chaos", tests=str(len(results)))

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from testkit.local.free_ports import free_ports
 from tests.e2e.test_testing_page import run
+from tools.default_cluster import default_directory
 
 ROOT = Path(__file__).parents[2]
 
@@ -31,5 +32,5 @@ def test_the_examples_of_the_readme_and_the_client_page_run_in_order(tmp_path):
         assert "User:carol" in output
         assert "item='tea' count=2" in output
     finally:
-        for cluster in tmp_path.glob("*/cluster.json"):
+        for cluster in (*tmp_path.glob("*/cluster.json"), *default_directory().glob("cluster.json")):
             subprocess.run([sys.executable, "-P", "-m", "blumfeld", "down", "--dir", cluster.parent], check=False)

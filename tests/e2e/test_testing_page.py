@@ -8,6 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from cluster.config.keys import BROKER_KEYS
+from testkit.temporary.defaults import TEST_SETTINGS
+
 PAGE = (Path(__file__).parents[2] / "docs" / "testing.md").read_text()
 
 
@@ -43,3 +46,9 @@ def test_the_commands_run(tmp_path):
     output = run(tmp_path, "sh", "-ec", commands)
     assert re.search(r"the tests connect to 127\.0\.0\.1:\d+,127", output)
     assert re.search(r"\nBOOTSTRAP_SERVERS=127\.0\.0\.1:\d+\n", output)
+
+
+def test_the_table_of_defaults_has_each_setting_of_a_test_cluster():
+    for key, value in TEST_SETTINGS.items():
+        name = re.sub(r"group\.\w+(?=.*heartbeat)", "group.TYPE", key)
+        assert re.search(rf"`{name}`.* \| {value} \| \d+ \| {BROKER_KEYS[key].default} \|", PAGE), key
