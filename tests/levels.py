@@ -157,7 +157,7 @@ PIECES = (
     Piece("new-seeds", ALL, "make new-seeds COUNT=150 JOBS=2"),
     *(
         Piece(f"new-{workload}-seeds", ALL, f"make new-seeds WORKLOAD={workload} COUNT=100 JOBS=2")
-        for workload in ("streams", "access", "mirror")
+        for workload in ("streams", "access", "mirror", "late")
     ),
     Piece("new-outages", ALL, "make new-outages JOBS=2"),
     Piece("sanitize", ALL, "make sanitize FUZZ=1"),

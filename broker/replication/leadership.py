@@ -36,9 +36,6 @@ ACKS_ALL: Final = -1
 #: `acks` of a produce request that waits for the leader only.
 ACKS_LEADER: Final = 1
 
-#: How long after a change of leader a producer's first batch may still be in flight to the previous leader: the default
-#: request timeout of clients.
-NEW_LEADER_GRACE_MS = 30_000
 #: The controller usually gives a partition back within this time after its preferred replica has caught up.
 PREFERRED_ELECTION_MS: Final = 5000
 
@@ -114,9 +111,6 @@ class Leadership:
         if previous is not None:
             self.role.take_over(previous.role)
             previous._leave()
-        elif self.role.leader_epoch > 0:
-            self.role.grace_until_ms = now_ms + NEW_LEADER_GRACE_MS
-            self.log.producers.set_new_leader_grace(on=True)
         self.on_image(self._image, now_ms)
 
     def end(self) -> None:
@@ -319,13 +313,11 @@ class Leadership:
             for follower in self.role.followers.values():
                 if follower.disconnected_since_ms is None:
                     follower.caught_up_ms = max(follower.caught_up_ms, active.ticked_ms)
-            self._end_grace_period(active.ticked_ms)
 
     def is_idle(self, now_ms: int) -> bool:
         return self.role.is_idle(self.log.log_end_offset, now_ms)
 
     def on_tick(self, now_ms: int) -> None:
-        self._end_grace_period(now_ms)
         if self.role.successor_waiters:
             self._release_successor_waiters(
                 self._lease.dead_brokers if self.may_be_replaced(now_ms) else self.role.followers
@@ -334,10 +326,6 @@ class Leadership:
         if self._full_disks.brokers:
             # A follower may have acknowledged its records before the metadata said that its disk is full.
             self._advance_high_watermark()
-
-    def _end_grace_period(self, now_ms: int) -> None:
-        if self.log.producers.in_new_leader_grace and now_ms >= self.role.grace_until_ms:
-            self.log.producers.set_new_leader_grace(on=False)
 
     # Replication.
 

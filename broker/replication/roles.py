@@ -116,8 +116,6 @@ class LeaderRole:
     proposal: PartitionAlteration | None = None
     #: The number of ISR members without a stream for longer than DISCONNECTED_MS, as of the last tick.
     disconnected: int = 0
-    #: Until this time, an unknown producer must start at sequence 0 or retry its batch.
-    grace_until_ms: int = 0
     #: Whether another replica may have become the leader unnoticed; see `broker.replication.isolation`.
     is_isolated: bool = False
     #: Whether this leader is to leave the ISR, because its log lacks records.
@@ -131,7 +129,6 @@ class LeaderRole:
         assert not self._all_waiters(), "no waiting request is dropped"
         self.waiters, self.disk_waiters = previous.waiters, previous.disk_waiters
         self.successor_waiters = previous.successor_waiters
-        self.grace_until_ms = previous.grace_until_ms
         self.confirmations, previous.confirmations = previous.confirmations, []
         for confirmation in self.confirmations:
             confirmation.missing = dict.fromkeys(self.isr.maximal)

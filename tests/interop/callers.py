@@ -9,6 +9,8 @@ NAME is the program's topic, its group and its transactional id.
     transact    commits a transaction with a record and an offset; after a failure, with a new producer
     administer  lists the topics and the brokers
     miss        writes to a topic that does not exist, with the producer of `produce`
+
+With the variable ONE_RETRY, the producer of `produce` is idempotent, and retries only once if its client can count.
 """
 
 import json
@@ -41,22 +43,26 @@ class Result(NamedTuple):
     error: str | None
 
 
+def start_program(client, bootstrap, name, errors, **variables):
+    variables |= {"NODE_PATH": str(TOOLS / "js" / "node_modules"), "KAFKAJS_NO_PARTITIONER_WARNING": "1"}
+    return subprocess.Popen(
+        [*COMMANDS[client], bootstrap, name],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        stderr=errors,
+        bufsize=0,
+        cwd=TOOLS.parent,
+        env=os.environ | variables,
+        start_new_session=True,
+    )
+
+
 class Caller:
     """Repeats each of `CALLS` until `stop`."""
 
     def __init__(self, client: str, bootstrap: str, name: str, log: Path) -> None:
-        variables = {"NODE_PATH": str(TOOLS / "js" / "node_modules"), "KAFKAJS_NO_PARTITIONER_WARNING": "1"}
         with log.open("ab") as errors:
-            self._process = subprocess.Popen(
-                [*COMMANDS[client], bootstrap, name],
-                stdin=subprocess.PIPE,
-                stdout=subprocess.PIPE,
-                stderr=errors,
-                bufsize=0,
-                cwd=TOOLS.parent,
-                env=os.environ | variables,
-                start_new_session=True,
-            )
+            self._process = start_program(client, bootstrap, name, errors)
         self.results: dict[str, list[Result]] = {call: [] for call in CALLS}
         self._began_s: dict[str, float] = {}
         self._reader = threading.Thread(target=self._read)

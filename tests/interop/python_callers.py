@@ -15,12 +15,14 @@ from aiokafka.admin import AIOKafkaAdminClient
 from confluent_kafka.admin import AdminClient
 
 _TIMEOUT_S = 60
+_ONE_RETRY = "ONE_RETRY" in os.environ
 
 
 class Confluent:
     def __init__(self, bootstrap, name):
         self._name, self._settings = name, {"bootstrap.servers": bootstrap, "log_level": 0}
-        self._producer, self._admin = confluent_kafka.Producer(self._settings), AdminClient(self._settings)
+        writing = {"enable.idempotence": True, "retries": 1} if _ONE_RETRY else {}
+        self._producer, self._admin = confluent_kafka.Producer(self._settings | writing), AdminClient(self._settings)
         reading = {**self._settings, "auto.offset.reset": "earliest", "enable.auto.commit": False}
         self._consumer = confluent_kafka.Consumer({**reading, "group.id": name})
         self._consumer.subscribe([name])
@@ -63,7 +65,8 @@ class Confluent:
 class KafkaPython:
     def __init__(self, bootstrap, name):
         self._name, self._settings = name, {"bootstrap_servers": bootstrap.split(",")}
-        self._producer = kafka.KafkaProducer(**self._settings)
+        writing = {"enable_idempotence": True, "retries": 1} if _ONE_RETRY else {}
+        self._producer = kafka.KafkaProducer(**self._settings, **writing)
         self._admin = kafka.KafkaAdminClient(**self._settings)
         self._consumer = kafka.KafkaConsumer(
             name, **self._settings, group_id=name, auto_offset_reset="earliest", enable_auto_commit=False
@@ -109,7 +112,7 @@ class Aiokafka:
         threading.Thread(target=self.loop.run_forever, daemon=True).start()
 
     async def _start(self):
-        self._producer = aiokafka.AIOKafkaProducer(**self._settings, acks="all")
+        self._producer = aiokafka.AIOKafkaProducer(**self._settings, acks="all", enable_idempotence=_ONE_RETRY)
         self._admin = AIOKafkaAdminClient(**self._settings)
         self._consumer = aiokafka.AIOKafkaConsumer(
             self._name, **self._settings, group_id=self._name, auto_offset_reset="earliest", enable_auto_commit=False

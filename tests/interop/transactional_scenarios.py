@@ -312,6 +312,9 @@ def records_in_transactions(recorder: Recorder) -> None:
         "a gap": writer.write(5),
         "outside of the transaction": writer.write(2, name=None, transactional=False),
     }.items():
+        if label in ("the second batch first", "a gap"):
+            # Blumfeld judges a batch that is ahead of the log when it is retried.
+            recorder.send_unrecorded(request, 12)
         recorder.ask(label, request, 12)
     _record_partition_state(recorder, "open")
     recorder.ask("the marker before, once more", writer.mark(), 2)

@@ -27,6 +27,7 @@ from tests.sim.scenario import (
     draw,
     draw_with_access_changes,
     draw_with_file_faults,
+    draw_with_late_news,
     draw_with_mirror,
     draw_with_streams_group,
     with_differing_nodes,
@@ -37,7 +38,12 @@ from tests.sim.shrink import shrink
 #: Every n-th seed runs twice, and both runs must have the same trace. A prime reaches every kind of seed.
 REPEAT_EVERY: Final = 23
 #: The workloads that run in seeds of their own, beside little other load.
-WORKLOADS: Final = {"streams": draw_with_streams_group, "access": draw_with_access_changes, "mirror": draw_with_mirror}
+WORKLOADS: Final = {
+    "streams": draw_with_streams_group,
+    "access": draw_with_access_changes,
+    "mirror": draw_with_mirror,
+    "late": draw_with_late_news,
+}
 _TWO_TRACES: Final = "determinism"
 #: The number of seeds by which each job may run ahead of a slow seed.
 _AHEAD: Final = 8

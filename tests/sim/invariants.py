@@ -37,6 +37,7 @@ from tests.sim.disk import Medium
 from tests.sim.host import WALL_START_MS
 from tests.sim.loop import Process, Violation
 from tests.sim.replicas import Committed, Mirror, StoredBatch
+from tests.sim.scenario import EXPIRING_PRODUCERS_MS
 from tests.unit.controller.invariants import check_image, check_step
 from tests.unit.controller.raft.majorities import Elector, elector_of, two_majorities
 
@@ -553,6 +554,8 @@ class Observer:
         if switch is not None:
             # A replica forgets the producers of a mirror's source once it leads.
             stored = {each: stored[each] for each in stored if each in known or each >= switch.next_producer_id}
+        if log.config.producer_id_expiration_ms <= EXPIRING_PRODUCERS_MS:
+            stored = {each: stored[each] for each in stored if each in known}
         if known != stored and (log.knows_producers or not log.damage()):
             raise Violation(f"S23: {mirror.where} knows producers {known}, its batches are of {stored}")
 

@@ -19,8 +19,8 @@ from typing import Any, Final
 
 import pytest
 
+from broker.api.produce.batch_order import BatchOrder
 from broker.api.produce.bursts import Burst
-from broker.api.produce.rejected_batches import ProducerPartition, RejectedBatches
 from broker.api.produce.verification_queue import VerificationQueue
 from broker.coordinator.effects import Effects, Now
 from broker.coordinator.groups.classic.group import ClassicGroup
@@ -64,7 +64,6 @@ from cluster.errors import ErrorCode
 from cluster.metadata.commands import PartitionAlteration
 from cluster.metadata.image import PartitionImage
 from cluster.metadata.results import AlteredPartition
-from cluster.records.batch import BatchHeader
 from cluster.wire.messages.groups import SyncGroupRequest
 from cluster.wire.messages.internal_records import GroupMetadataValue
 from cluster.wire.messages.produce import ProduceResponse
@@ -97,6 +96,7 @@ from tests.sim.scenario import (
     draw_with_copiers,
     draw_with_file_faults,
     draw_with_groups,
+    draw_with_late_news,
     draw_with_mirror,
     draw_with_share_group,
     draw_with_streams_group,
@@ -381,18 +381,11 @@ def repeated_batches_are_appended_again(patch: Patch) -> None:
 
 
 def batches_overtake_a_refused_one(patch: Patch) -> None:
-    patch.setattr(RejectedBatches, "check", lambda *_arguments: None)
+    patch.setattr(BatchOrder, "check", lambda *_arguments: None)
 
 
-def nobody_waits_for_a_refused_batch_that_is_written(patch: Patch) -> None:
-    right = RejectedBatches.check
-
-    def check(self: RejectedBatches, way: ProducerPartition, header: BatchHeader, next_sequence: int | None) -> None:
-        known = self._first.get(way)
-        if known is None or next_sequence in (None, known.sequence):
-            right(self, way, header, next_sequence)
-
-    patch.setattr(RejectedBatches, "check", check)
+def any_retried_batch_counts_as_the_oldest(patch: Patch) -> None:
+    patch.setattr("broker.api.produce.batch_order.is_after", lambda _sequence, _other: False)
 
 
 # Controllers.
@@ -805,10 +798,8 @@ MUTANTS: Final = (
     Mutant(a_leader_that_resigns_acknowledges_what_waits, ("S13", "lost-write")),
     Mutant(consumers_read_to_the_end_of_the_log, ("dirty-read", "T1")),
     Mutant(repeated_batches_are_appended_again, ("S15", "duplicate")),
-    Mutant(batches_overtake_a_refused_one, ("S15", "lost-write")),
-    Mutant(
-        nobody_waits_for_a_refused_batch_that_is_written, test="tests/unit/broker/api/produce/test_rejected_batches.py"
-    ),
+    Mutant(batches_overtake_a_refused_one, ("S15", "lost-write"), draw=draw_with_late_news),
+    Mutant(any_retried_batch_counts_as_the_oldest, ("S15", "lost-write"), draw=draw_with_late_news),
     Mutant(changes_of_the_isr_are_not_compared, test="tests/unit/controller/test_isr.py"),
     Mutant(
         any_incarnation_may_join,

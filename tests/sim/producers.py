@@ -72,6 +72,8 @@ _SEQUENCE_LOST: Final = (
 class Producer:
     """Writes until it is stopped, usually one batch at a time."""
 
+    ACKS = -1
+
     def __init__(self, client: Client, history: History, partitions: list[TopicPartition]) -> None:
         self._client = client
         self._history = history
@@ -85,12 +87,22 @@ class Producer:
 
     async def run(self) -> None:
         async for partition in self._partitions_to_write():
-            writes = [self._begin(partition) for _ in range(self._client.random.choice(CONCURRENT_REQUESTS))]
-            responses = await self._send_once(partition, writes)
-            for write, waiting in zip(writes, responses, strict=False):
-                self._finish(write, *await self._outcome(partition, waiting))
-            for write in writes[len(responses) :]:
-                self._finish(write, Kind.FAIL, None)
+            await self._write(partition)
+
+    async def hear_of(self, partition: TopicPartition, leader: int) -> None:
+        """Refresh the metadata until it names `leader`, and connect to that broker."""
+        while self._client.known_leader(partition) != leader:
+            self._client.forget_leader(partition)
+            with suppress(ClientError):
+                await self._client.leader(partition)
+
+    async def _write(self, partition: TopicPartition) -> None:
+        writes = [self._begin(partition) for _ in range(self._client.random.choice(CONCURRENT_REQUESTS))]
+        responses = await self._send_once(partition, writes)
+        for write, waiting in zip(writes, responses, strict=False):
+            self._finish(write, *await self._outcome(partition, waiting))
+        for write in writes[len(responses) :]:
+            self._finish(write, Kind.FAIL, None)
 
     async def _partitions_to_write(self) -> AsyncIterator[TopicPartition]:
         """Yield a partition whenever it is time for a write."""
@@ -121,7 +133,7 @@ class Producer:
             connection, _ = await client.leader(partition)
             for write in writes:
                 padding, now_ms = client.random.randrange(VALUE_PADDING_MAX), client.clock.wall_ms()
-                responses.append(connection.start(_request(write, padding, now_ms), version_max=NAMES_ONLY))
+                responses.append(connection.start(_request(write, padding, now_ms, self.ACKS), version_max=NAMES_ONLY))
         return responses
 
     async def _outcome(
@@ -164,6 +176,22 @@ class Producer:
         end = self._observer.committed_end(write.partition)
         if offset + len(write.values) > end:
             raise Violation(f"S13: {write} acknowledged at {offset}, committed is {end}")
+
+
+class LeaderOnlyProducer(Producer):
+    """Writes with acks=1. An acknowledgement counts only if the leader was replaced before the write."""
+
+    ACKS = 1
+    _is_leader_replaced = False
+
+    async def write_to_replaced_leader(self, partition: TopicPartition) -> None:
+        self._is_leader_replaced = True
+        await self._write(partition)
+
+    def _finish(self, write: Write, outcome: Kind, offset: int | None) -> None:
+        self._observer.count(f"writes with acks=1 {outcome}")
+        may_be_lost = outcome is Kind.OK and not self._is_leader_replaced
+        super()._finish(write, Kind.INFO if may_be_lost else outcome, None)
 
 
 @dataclass(slots=True)
@@ -314,10 +342,32 @@ class IdempotentProducer(Producer):
         )
 
 
-def _request(write: Write, padding: int, now_ms: int, **numbers: Any) -> ProduceRequest:
+class LateProducer(IdempotentProducer):
+    """Hears of the present leader between two batches, so that the later batch can pass the earlier one."""
+
+    async def write_in_a_row(self, partition: TopicPartition) -> None:
+        client = self._client
+        while self._producer_id < 0:
+            await self._get_producer_id()
+        state = self._states.setdefault(partition, _PartitionState(partition))
+        for _ in range(client.random.randint(2, 7)):
+            self._add(state)
+            await asyncio.sleep(client.random.uniform(*BATCH_GAP_S))
+            with suppress(ClientError):
+                await client.refresh(partition.topic)
+                connection, _ = await client.leader(partition)
+                if state.connection not in (None, connection):
+                    self._observer.count("changes of leader with batches in flight")
+                    state.connection, state.asked = connection, connection.endpoint.host
+        await state.delivery
+        if state.batches:
+            raise Violation(f"L3: {client.name} cannot write to {partition}")
+
+
+def _request(write: Write, padding: int, now_ms: int, acks: int = -1, **numbers: Any) -> ProduceRequest:
     records = [
         NewRecord(key=b"%d" % value, value=bytes(padding), timestamp=now_ms, headers=()) for value in write.values
     ]
     data = PartitionProduceData(index=write.partition.partition, records=build_batch(records, **numbers))
     topic = TopicProduceData(name=write.partition.topic, partition_data=(data,))
-    return ProduceRequest(acks=-1, timeout_ms=PRODUCE_TIMEOUT_MS, topic_data=(topic,))
+    return ProduceRequest(acks=acks, timeout_ms=PRODUCE_TIMEOUT_MS, topic_data=(topic,))

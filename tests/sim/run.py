@@ -31,6 +31,7 @@ from tests.sim.differing_inputs import DifferingNodes
 from tests.sim.faults import Injector
 from tests.sim.groups import REST_S
 from tests.sim.lasting.phase import LastingPhase
+from tests.sim.late_news import LateNews
 from tests.sim.loop import Violation
 from tests.sim.mirroring import Mirroring
 from tests.sim.rot import changed_batches, remaining_rot
@@ -219,6 +220,8 @@ def _applications(world: World, workload: Workload, injector: Injector) -> Itera
         yield AccessChanges(world, workload)
     if world.scenario.mirror_destination is not None:
         yield Mirroring(world, workload)
+    if world.scenario.has_late_news:
+        yield LateNews(world, workload)
 
 
 async def recover(world: World, workload: Workload) -> None:

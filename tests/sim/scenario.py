@@ -51,6 +51,8 @@ _STREAMS_PROPERTIES: Final = {
     "group.streams.initial.rebalance.delay.ms": "300",
     "group.streams.num.standby.replicas": "1",
 }
+#: The expiration of producers in the seeds that reach it.
+EXPIRING_PRODUCERS_MS: Final = 20_000
 PASSWORD: Final = "secret"
 #: The clients of the other workloads do not log in, and may do everything.
 _ACCESS_PROPERTIES: Final = {
@@ -250,6 +252,10 @@ class Scenario:
     lasting: LastingPlan | None = None
     streams: GroupPlan | None = None
     changes_access: bool = False
+    #: The number of producers with acks=1.
+    leader_only_producers: int = 0
+    #: Whether a script lets leaders and producers hear of elections late.
+    has_late_news: bool = False
     #: The cluster to which a mirror copies. It has faults, but no clients of its own.
     mirror_destination: "Scenario | None" = None
 
@@ -272,7 +278,7 @@ def draw(seed: int, duration_s: float = 40.0) -> Scenario:
     """The scenario of a seed. Each workload and each family of faults is drawn apart, so that any two can meet."""
     drawn = _with_disk_faults(draw_without_share_group(seed, duration_s), _disk_faults(seed, duration_s))
     drawn = _with_balancing(drawn) if seed % 4 == 2 else drawn
-    drawn = replace(drawn, unclean_elections=seed % 7 == 6)
+    drawn = replace(drawn, unclean_elections=seed % 7 == 6, leader_only_producers=int(seed % 11 in (5, 9, 10)))
     if random.Random(seed * 104_395_301 + 13).random() < 1 / 4:
         drawn = _with_voter_changes(drawn)
     rng = random.Random(seed * 67_867_967 + 7)
@@ -470,6 +476,18 @@ def _draw_with_one_producer(seed: int, duration_s: float) -> Scenario:
         pause_s=(1.0, 2.0),
         chores_s=None,
     )
+
+
+def draw_with_late_news(seed: int, duration_s: float = 40.0) -> Scenario:
+    """The script's pauses are the only faults, because an election must be able to grow old."""
+    drawn = _draw_with_one_producer(seed, duration_s)
+    topic = replace(drawn.topics[0], partitions=1, replication_factor=3, group_commit=seed % 4 == 0)
+    properties = {
+        "broker.session.timeout.ms": "2000",
+        "producer.id.expiration.ms": str(EXPIRING_PRODUCERS_MS),
+        "producer.id.expiration.check.interval.ms": "1000",
+    }
+    return replace(drawn, topics=(topic,), properties=properties, faults=(), weather=Weather(), has_late_news=True)
 
 
 def draw_with_streams_group(seed: int, duration_s: float = 40.0) -> Scenario:

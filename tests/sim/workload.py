@@ -26,7 +26,7 @@ from tests.sim.history import FINAL, History
 from tests.sim.invariants import Observer
 from tests.sim.loop import Process, Violation
 from tests.sim.pipeliners import Pipeliner
-from tests.sim.producers import IdempotentProducer, Producer
+from tests.sim.producers import IdempotentProducer, LeaderOnlyProducer, Producer
 from tests.sim.scenario import CLIENT_MACHINES, Scenario
 from tests.sim.share_workers import ShareGroupLife
 from tests.sim.voter_changes import change_voters
@@ -253,6 +253,10 @@ class Workload:
         if scenario.voter_changes_s is not None:
             client, process = self.client()
             self._changing_voters = self._run(process, change_voters(client, scenario.voter_changes_s))
+        for _ in range(scenario.leader_only_producers):
+            client, process = self.client()
+            self.producers.append(LeaderOnlyProducer(client, self.history, self.partitions))
+            self._writing.append(self._run(process, self.producers[-1].run()))
 
     async def start_share_group(self, injector: Injector, timeout_s: float) -> None:
         if self._world.scenario.sharing is not None:
@@ -305,7 +309,8 @@ class Workload:
     def unwritten_only_by_chance(self, since_s: float) -> bool:
         """Return whether no producer has chosen any partition that has acknowledged no write since `since_s`."""
         written = {key for each in self.producers for key, at_s in each.acknowledged_s.items() if at_s > since_s}
-        return all(key in written for each in self.producers for key, at_s in each.chosen_s.items() if at_s > since_s)
+        counted = (each for each in self.producers if not isinstance(each, LeaderOnlyProducer))
+        return all(key in written for each in counted for key, at_s in each.chosen_s.items() if at_s > since_s)
 
     def committed_since(self, since_s: float) -> bool:
         """Return whether every committer has committed since `since_s`."""

@@ -18,7 +18,8 @@ from collections.abc import Iterable
 from functools import partial
 from typing import Final, NamedTuple, cast
 
-from broker.api.produce.appender import Appender, AppendTarget
+from broker.api.produce.appender import Appender, AppendTarget, reject
+from broker.api.produce.batch_order import BatchOrder
 from broker.api.produce.pending_produce import PendingProduce
 from broker.api.produce.verification_queue import VerificationParams, VerificationQueue
 from broker.coordinator.transactions.txn_verifier import TransactionalProducer, TxnVerifier
@@ -29,7 +30,6 @@ from broker.replication.partition import Partition
 from broker.requests.registry import serves
 from broker.requests.responses import BurstBatches, BurstRejected, CloseConnection, HandlerResult, RequestContext
 from cluster.errors import ErrorCode, KafkaError
-from cluster.ids import Uuid
 from cluster.metadata.topic_names import INTERNAL_TOPICS
 from cluster.records.batch import (
     COMPRESSION_MASK,
@@ -73,6 +73,7 @@ class ProduceApi:
         self._images = images
         self._clock = clock
         self._appender = Appender(replicas, clock)
+        self._order = BatchOrder()
         self._verification = VerificationQueue(txn_verifier, replicas, clock)
 
     @serves(PRODUCE, "3-13", advertised_from=0)
@@ -113,7 +114,6 @@ class ProduceApi:
     ) -> PartitionProduceResponse:
         """Append one partition's batch, or queue it for verification. Raises BurstRejected."""
         number = data.index
-        topic_key = topic.name or topic.topic_id
         is_burst = isinstance(data.records, BurstBatches)
         records = records_view(data.records)
         response = PartitionProduceResponse(index=number)
@@ -128,29 +128,31 @@ class ProduceApi:
                 raise KafkaError(ErrorCode.INVALID_REQUIRED_ACKS, f"acks={acks} is not -1, 0 or 1")
             if partition.topic in INTERNAL_TOPICS:
                 raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, f"{partition.topic} is written by brokers only")
-            self._appender.check_order(topic_key, partition, records)
+            ahead = self._order.on_arrival(partition, records)
             if len(records) >= HEADER_SIZE and records[FLAGS_AT] & (TRANSACTIONAL_BIT | COMPRESSION_MASK):
                 flags = records[FLAGS_AT]
                 _check_compression(flags, version)
                 if flags & TRANSACTIONAL_BIT and self._queue_if_unverified(
-                    topic_key, partition, records, version, pending, response
+                    partition, records, version, pending, response
                 ):
                     return response
+            # With acks=0 there is no retry, and the log takes a burst only if it continues a known sequence.
+            if ahead is not None and pending is not None and not is_burst:
+                self._order.check(partition, ahead, pending.context)
             origin = AppendOrigin.BURST if is_burst else AppendOrigin.CLIENT
             self._appender.append(
-                topic_key, partition, records, acks, pending, response, origin=origin, transaction_verified=False
+                partition, records, acks, pending, response, origin=origin, transaction_verified=False
             )
             if is_burst:
                 partition.traffic.produce_requests += cast(BurstBatches, data.records).request_count - 1
         except KafkaError as error:
             if is_burst:
                 raise BurstRejected from None
-            self._appender.reject(topic_key, records, response, error)
+            reject(response, error)
         return response
 
     def _queue_if_unverified(
         self,
-        topic: str | Uuid,
         partition: Partition,
         records: Buffer,
         version: int,
@@ -183,7 +185,7 @@ class ProduceApi:
             join=version >= _FIRST_VERSION_THAT_ADDS_PARTITIONS,
             supports_abortable=version >= _FIRST_VERSION_WITH_ABORTABLE,
         )
-        batch = _UnverifiedBatch(topic, partition, header, pending, response)
+        batch = _UnverifiedBatch(partition, header, pending, response)
         self._verification.wait(partition, params, records, partial(self._on_verified, batch, params))
         pending.outstanding += 1
         return True
@@ -192,15 +194,14 @@ class ProduceApi:
         self, batch: "_UnverifiedBatch", params: VerificationParams, records: bytearray, failure: KafkaError | None
     ) -> None:
         """Append or reject a batch once the coordinator has said whether the partition is in the transaction."""
-        topic, partition, header, pending, response = batch
+        partition, header, pending, response = batch
         try:
             if failure is not None:
                 raise failure
-            self._appender.check_order(topic, partition, records)
+            self._order.check(partition, header, pending.context)
             if params.join and header.base_sequence != 0:
                 _check_first_sequence(partition, header)
             self._appender.append(
-                topic,
                 partition,
                 records,
                 pending.acks,
@@ -210,7 +211,7 @@ class ProduceApi:
                 transaction_verified=True,
             )
         except KafkaError as error:
-            self._appender.reject(topic, records, response, error)
+            reject(response, error)
         pending.on_part_done()
 
     def add_leader_hints(self, response: ProduceResponse, context: RequestContext) -> None:
@@ -239,8 +240,6 @@ class ProduceApi:
 class _UnverifiedBatch(NamedTuple):
     """A batch that waits for verification, and the response to complete afterwards."""
 
-    #: The topic's name or id, as in the request.
-    topic: str | Uuid
     partition: Partition
     header: BatchHeader
     pending: PendingProduce

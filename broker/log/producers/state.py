@@ -13,7 +13,6 @@ from broker.clocks import AgreedTime
 from cluster.errors import ErrorCode, KafkaError
 from cluster.records.batch import NO_PRODUCER_EPOCH, NO_SEQUENCE, NO_TIMESTAMP, TRANSACTIONAL_BIT, BatchHeader
 from cluster.records.record import ControlType, EndTxnMarker
-from cluster.structures.bounded_dicts import evict_oldest
 
 #: How many of a producer's last batches are recognized as duplicates. Clients have at most five in flight.
 WINDOW: Final = 5
@@ -78,10 +77,6 @@ class ProducerStates:
     def __init__(self, entries: Iterable[tuple[int, ProducerEntry]] = ()) -> None:
         #: Ordered by last use, the least recent first.
         self.entries: dict[int, ProducerEntry] = dict(entries)
-        #: Set for a while after this replica became leader; see `_check_unknown_producer`.
-        self.in_new_leader_grace = False
-        #: During that time, the lowest (epoch, sequence) rejected for each unknown producer id.
-        self._rejected_once: dict[int, tuple[int, int]] = {}
         #: First offset of every open transaction -> producer id, in ascending order.
         self._open: dict[int, int] = {}
         #: Ended transactions whose marker may still be above the high watermark, by first offset.
@@ -115,6 +110,14 @@ class ProducerStates:
             return None
         return (entry.last_sequence + 1) & SEQUENCE_MASK
 
+    def is_ahead(self, header: BatchHeader) -> bool:
+        """Return whether a sequence before this batch's is unknown here."""
+        entry, sequence = self.entries.get(header.producer_id), header.base_sequence
+        if entry is None or entry.epoch != header.producer_epoch or not entry.batches:
+            return sequence != 0
+        expected = (entry.batches[-1].last_sequence + 1) & SEQUENCE_MASK
+        return sequence != expected and is_after(sequence, expected)
+
     def check(self, header: BatchHeader, *, transaction_verified: bool) -> None:
         """Raise a KafkaError if a client's batch, which is not a duplicate, must be rejected.
 
@@ -123,8 +126,6 @@ class ProducerStates:
         entry = self.entries.get(header.producer_id)
         if entry is not None:
             self._check_sequence(entry, header)
-        elif self.in_new_leader_grace and header.base_sequence != 0:
-            self._check_unknown_producer(header)
         if header.attributes & TRANSACTIONAL_BIT:
             if not transaction_verified and not self.is_in_transaction(header.producer_id, header.producer_epoch):
                 raise KafkaError(
@@ -136,34 +137,6 @@ class ProducerStates:
                 ErrorCode.INVALID_TXN_STATE,
                 f"producer {header.producer_id} sends a batch outside of its open transaction",
             )
-
-    def set_new_leader_grace(self, *, on: bool) -> None:
-        """Begin or end the time in which a producer's first batch may still be in flight to the previous leader."""
-        self.in_new_leader_grace = on
-        self._rejected_once.clear()
-
-    def _check_unknown_producer(self, header: BatchHeader) -> None:
-        """Reject the first attempt of a batch from an unknown producer that does not start at sequence 0.
-
-        Either the producer's state has expired, or its earlier batches are in flight to the previous leader. The retry
-        distinguishes the two, because clients wait for all requests in flight and then retry from their oldest
-        unacknowledged batch. If the same batch arrives again with no earlier one before it, it is safe to accept.
-
-        Differs from Kafka, which accepts the batch at once; librdkafka then counts the earlier ones as written.
-        """
-        position = (header.producer_epoch, header.base_sequence)
-        rejected = self._rejected_once.get(header.producer_id)
-        if position == rejected:
-            return
-        if rejected is None and len(self._rejected_once) >= PRODUCERS_MAX:
-            evict_oldest(self._rejected_once)
-        if rejected is None or position < rejected:
-            self._rejected_once[header.producer_id] = position
-        raise KafkaError(
-            ErrorCode.NOT_ENOUGH_REPLICAS,
-            f"producer {header.producer_id} sends sequence {header.base_sequence} to a new leader, "
-            "which has no state for it yet; retry all batches in order",
-        )
 
     def _check_sequence(self, entry: ProducerEntry, header: BatchHeader) -> None:
         if header.producer_epoch < entry.epoch:
@@ -382,6 +355,11 @@ class ProducerStates:
             and (not entry.batches or entry.batches[-1].last_offset < offset)
             for entry in self.entries.values()
         )
+
+
+def is_after(sequence: int, other: int) -> bool:
+    """Compare two sequence numbers, allowing for wraparound."""
+    return 0 < (sequence - other) & SEQUENCE_MASK <= SEQUENCE_MASK // 2
 
 
 def _is_idle(entry: ProducerEntry, since_ms: int, time: AgreedTime, stored_ms: Callable[[int], int | None]) -> bool:

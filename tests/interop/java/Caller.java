@@ -30,7 +30,8 @@ public final class Caller {
     private Caller(String bootstrap, String name) {
         this.bootstrap = bootstrap;
         this.name = name;
-        producer = new KafkaProducer<>(config(Map.of()), new StringSerializer(), new StringSerializer());
+        var writing = config(System.getenv("ONE_RETRY") == null ? Map.of() : Map.of("retries", 1));
+        producer = new KafkaProducer<>(writing, new StringSerializer(), new StringSerializer());
         var reading = config(Map.of("group.id", name, "auto.offset.reset", "earliest", "enable.auto.commit", false));
         consumer = new KafkaConsumer<>(reading, new StringDeserializer(), new StringDeserializer());
         consumer.subscribe(List.of(name));

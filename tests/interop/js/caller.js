@@ -2,12 +2,14 @@
 'use strict'
 
 const readline = require('readline')
+const { setTimeout: sleep } = require('timers/promises')
 const { Kafka, logLevel } = require('kafkajs')
 
 const [bootstrap, name] = process.argv.slice(2)
 // The default of one second for a connection is too short for a busy machine.
 const kafka = new Kafka({ brokers: bootstrap.split(','), logLevel: logLevel.NOTHING, connectionTimeout: 10000 })
-const [producer, consumer, admin] = [kafka.producer(), kafka.consumer({ groupId: name }), kafka.admin()]
+const writing = process.env.ONE_RETRY ? { idempotent: true, retry: { retries: 1 } } : {}
+const [producer, consumer, admin] = [kafka.producer(writing), kafka.consumer({ groupId: name }), kafka.admin()]
 let job = null
 let waiting = null
 let crash = null
@@ -42,8 +44,19 @@ async function consume() {
   }
 }
 
+function send(value, partitions) {
+  return producer.send({ topic: name, messages: partitions.map(partition => ({ partition, value })) })
+}
+
+/** The third send falls into the backoff of the second, if that has one. */
+async function overlap() {
+  await send('alone', [0])
+  await Promise.all([send('both', [0, 1]), sleep(100).then(() => send('beside', [0]))])
+}
+
 const CALLS = {
-  produce: () => producer.send({ topic: name, messages: [0, 1].map(partition => ({ partition, value: 'x' })) }),
+  produce: () => send('x', [0, 1]),
+  overlap,
   miss: () => producer.send({ topic: 'missing', messages: [{ value: 'x' }] }),
   consume,
   transact,

@@ -22,7 +22,11 @@ func main() {
 	record := func(topic string, partition int32) *kgo.Record {
 		return &kgo.Record{Topic: topic, Partition: partition, Value: []byte("x")}
 	}
-	producer := lines.Must(kgo.NewClient(with()...))
+	writing := with()
+	if os.Getenv("ONE_RETRY") != "" {
+		writing = with(kgo.RecordRetries(1))
+	}
+	producer := lines.Must(kgo.NewClient(writing...))
 	admin := kadm.NewClient(lines.Must(kgo.NewClient(with()...)))
 	consumer := lines.Must(kgo.NewClient(with(kgo.ConsumerGroup(name), kgo.ConsumeTopics(name), kgo.DisableAutoCommit())...))
 	// franz-go commits offsets in a transaction only for a member of the group.

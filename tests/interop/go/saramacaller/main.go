@@ -66,7 +66,11 @@ func commit(job sarama.SyncProducer, name string) error {
 
 func main() {
 	servers, name := strings.Split(os.Args[1], ","), os.Args[2]
-	producer := lines.Must(sarama.NewSyncProducer(servers, config("")))
+	writing := config("")
+	if os.Getenv("ONE_RETRY") != "" {
+		writing.Producer.Idempotent, writing.Producer.Retry.Max, writing.Net.MaxOpenRequests = true, 1, 1
+	}
+	producer := lines.Must(sarama.NewSyncProducer(servers, writing))
 	admin := lines.Must(sarama.NewClusterAdmin(servers, config("")))
 	member, consumed := lines.Must(sarama.NewConsumerGroup(servers, name, config(""))), make(handler, 1)
 	go func() {

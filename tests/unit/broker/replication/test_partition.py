@@ -10,7 +10,7 @@ from broker.log.append.validator import AppendOrigin
 from broker.log.config import LogConfig
 from broker.replication.config import ReplicationConfig
 from broker.replication.isr import CommittedIsr, PendingExpand, PendingShrink
-from broker.replication.leadership import ACKS_ALL, ACKS_LEADER, NEW_LEADER_GRACE_MS
+from broker.replication.leadership import ACKS_ALL, ACKS_LEADER
 from broker.replication.partition import Partition
 from broker.replication.roles import LeaderRole
 from cluster.errors import ErrorCode, KafkaError
@@ -18,7 +18,7 @@ from cluster.metadata.commands import PartitionAlteration
 from cluster.metadata.results import AlteredPartition
 from cluster.records.record import ControlType
 from tests.unit.broker.log.logs import Broker as LogBroker
-from tests.unit.broker.log.logs import diverged_at, expire_producers, idempotent, marker
+from tests.unit.broker.log.logs import diverged_at, idempotent, marker
 from tests.unit.broker.replication.rig import WALL_MS, image, records, replica
 
 EPOCHS = {1: 101, 2: 102, 3: 103}
@@ -181,67 +181,6 @@ def test_a_pending_write_times_out_at_its_deadline(tmp_path: Path) -> None:
     partition.leading().on_follower_end_offset(2, 102, 1, now_ms=11)
     partition.leading().on_follower_end_offset(3, 103, 1, now_ms=11)
     assert long == [ErrorCode.NONE]
-
-
-def new_leader(tmp_path: Path) -> Partition:
-    partition = leader(tmp_path)
-    partition.leading().append(records("a"), ACKS_ALL, WALL_MS)
-    partition.on_image(image(2, 5), now_ms=0)
-    partition.on_image(image(1, 6), now_ms=1000)
-    return partition
-
-
-def accepts(partition: Partition, producer_id: int, sequence: int) -> bool:
-    try:
-        partition.leading().append(idempotent(producer_id, sequence, b"x"), ACKS_ALL, WALL_MS)
-    except KafkaError as error:
-        assert error.code is ErrorCode.NOT_ENOUGH_REPLICAS  # noqa: PT017
-        return False
-    return True
-
-
-@pytest.mark.parametrize("oldest", [0, 40], ids=["a new producer", "an expired producer"])
-def test_no_batch_overtakes_one_that_is_in_flight_to_the_previous_leader(tmp_path: Path, oldest: int) -> None:
-    partition = new_leader(tmp_path)
-    assert not any(accepts(partition, 7, oldest + later) for later in (1, 2))
-    if oldest:
-        assert not any(accepts(partition, 7, oldest + later) for later in (0, 1, 2))
-    assert all(accepts(partition, 7, oldest + later) for later in (0, 1, 2))
-
-
-def test_an_expired_producer_writes_to_a_new_leader_with_its_first_retry(tmp_path: Path) -> None:
-    partition = new_leader(tmp_path)
-    assert accepts(partition, 7, 0)
-    assert expire_producers(partition.log, 0, 2**62) == 1
-    assert [accepts(partition, 7, 1) for _ in range(2)] == [False, True]
-
-
-def test_a_rejection_in_an_earlier_leader_epoch_does_not_count_as_the_first_attempt(tmp_path: Path) -> None:
-    partition = new_leader(tmp_path)
-    assert not accepts(partition, 7, 5)
-    partition.on_image(image(2, 7), now_ms=2000)
-    partition.on_image(image(1, 8), now_ms=3000)
-    assert not accepts(partition, 7, 5)
-
-
-def test_a_new_leader_accepts_any_first_sequence_after_the_grace_period(tmp_path: Path) -> None:
-    partition = new_leader(tmp_path)
-    partition.leading().on_tick(1000 + NEW_LEADER_GRACE_MS - 1)
-    assert not accepts(partition, 7, 5)
-    partition.leading().on_tick(1000 + NEW_LEADER_GRACE_MS)
-    assert accepts(partition, 8, 5)
-
-
-def test_the_first_leader_of_a_topic_takes_any_sequence(tmp_path: Path) -> None:
-    """The topic may have been deleted and recreated while a producer was writing to it."""
-    partition = replica(tmp_path, 1, min_insync_replicas=1)
-    partition.on_image(image(1, 0), now_ms=0)
-    assert accepts(partition, 7, 5)
-
-
-def test_no_batch_overtakes_the_first_batch_of_a_partition_whose_leader_has_changed(tmp_path: Path) -> None:
-    partition = leader(tmp_path)
-    assert [accepts(partition, 7, sequence) for sequence in (1, 0, 1)] == [False, True, True]
 
 
 def test_a_duplicate_waits_for_the_original_batch_to_commit(tmp_path: Path) -> None:

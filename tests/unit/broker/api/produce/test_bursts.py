@@ -125,8 +125,6 @@ async def test_a_retried_burst_is_not_written_again(tmp_path):
 @on_loop
 async def test_a_rejected_burst_does_not_count_as_an_unknown_producers_first_attempt(tmp_path):
     leader = Leader(tmp_path)
-    leader.partitions[0].log.producers.set_new_leader_grace(on=True)
-    leader.partitions[0].role.grace_until_ms = 10_000
     leader.client.send(b"".join(numbered(3, 4)))
     assert results(leader.client) == [(ErrorCode.NOT_ENOUGH_REPLICAS, -1)] * 4
 
@@ -204,7 +202,6 @@ LOG_SETTINGS = {
 OTHER_SETTINGS = {
     "min_insync_replicas": (1, 3),
     "gone_followers": (0, 1),
-    "is_new_leader": (False, True),
     "quotas": ({}, {"producer_byte_rate": 1 << 20}, {"producer_byte_rate": 2048}, {"request_percentage": 1}),
     "limits": (LIMITS, replace(LIMITS, requests=4), replace(LIMITS, request_bytes=300)),
 }
@@ -286,8 +283,6 @@ async def outcome(pieces, config=None, others=None):
         minimum = others["min_insync_replicas"]
         partition.on_config(replace(partition.config, min_insync_replicas=minimum, group_commit=group_commit))
         partition.role.disconnected = others["gone_followers"]
-        partition.role.grace_until_ms = 10_000
-        partition.log.producers.set_new_leader_grace(on=others["is_new_leader"])
         if others["quotas"]:
             leader.set_quotas(**others["quotas"])
         unread = b""

@@ -190,13 +190,6 @@ def test_a_duplicate_is_answered_with_the_offset_of_the_original(tmp_path: Path)
     assert broker.replicas.partition("t", 0).log.log_end_offset == 2
 
 
-def test_a_gap_in_the_sequence_is_refused(tmp_path: Path) -> None:
-    broker = alone(tmp_path)
-    broker.ask(one(batch("a", producer_id=5, producer_epoch=0, base_sequence=0)), 9)
-    response = only(broker.ask(one(batch("c", producer_id=5, producer_epoch=0, base_sequence=2)), 9))
-    assert response.error_code == ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
-
-
 def _numbered(sequence: int, *, producer_epoch: int = 0) -> ProduceRequest:
     records = batch(str(sequence), producer_id=5, producer_epoch=producer_epoch, base_sequence=sequence)
     return one(records, acks=-1)
@@ -218,7 +211,7 @@ def test_no_batch_overtakes_an_earlier_rejected_batch(tmp_path: Path, written: i
     assert only(broker.ask(_numbered(written), 9)).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
     partition.on_image(partition_image(epoch=7), 0)
     followers = [only(broker.ask(_numbered(written + ahead), 9)).error_code for ahead in (1, 2)]
-    assert followers == [ErrorCode.NOT_LEADER_OR_FOLLOWER] * 2
+    assert followers == [ErrorCode.NOT_ENOUGH_REPLICAS] * 2
     waiting = [broker.ask_later(_numbered(written + ahead), 9) for ahead in range(3)]
     commit(partition)
     assert [only(each.response).base_offset for each in waiting] == [written, written + 1, written + 2]

@@ -183,12 +183,13 @@ def test_a_fenced_producer_is_rejected_without_verification(broker: Broker) -> N
 
 def test_a_transaction_of_version_2_begins_with_sequence_0(broker: Broker) -> None:
     """The earlier batches are still in flight, or were lost with a previous leader."""
-    waiting = broker.ask_later(request(1), 12)
-    broker.txn_verifier.answer()
-    assert codes(waiting) == [ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER]
-    # Version 1 may begin anywhere, but a new leader first asks for a retry.
-    for expected in (ErrorCode.NOT_ENOUGH_REPLICAS, ErrorCode.NONE):
-        waiting = broker.ask_later(request(1), 11)
+    # The first attempt is only asked to retry. Version 1 may begin anywhere.
+    for version, expected in (
+        (12, ErrorCode.NOT_ENOUGH_REPLICAS),
+        (12, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER),
+        (11, ErrorCode.NONE),
+    ):
+        waiting = broker.ask_later(request(1), version)
         broker.txn_verifier.answer()
         assert codes(waiting) == [expected]
 
