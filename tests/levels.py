@@ -76,6 +76,7 @@ _OLDER_UPGRADES = tuple(
 _MAIN_E2E = _in(
     "e2e",
     """test_slow_nodes.py test_upgrade.py test_every_file.py test_certificate_renewal.py test_shared_quota.py
+    test_generated_stubs.py
     test_several_brokers.py::test_a_dead_or_unmounted_disk_stops_only_its_own_roles_until_it_is_back_or_replaced
     test_store_and_backup.py::test_a_restore_names_missing_records
     test_failover.py::test_a_paused_leader_acknowledges_nothing_and_truncates_its_divergent_log
@@ -95,7 +96,7 @@ _TOOLS_E2E = _in(
 _EACH_CLIENT = _in(
     "interop",
     """test_streams_restore.py test_same_responses.py test_matrix.py test_librdkafka_faults.py test_share_groups.py
-    test_same_configs.py test_retries.py
+    test_same_configs.py test_retries.py test_forgotten_producers.py
     test_groups.py::test_a_group_resumes_at_its_committed_offsets
     test_consumer_protocol.py::test_nothing_is_lost_when_the_coordinator_is_killed
     test_exactly_once.py::test_each_record_is_copied_once_when_brokers_and_copiers_are_killed[java]""",

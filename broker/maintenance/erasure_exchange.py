@@ -20,7 +20,7 @@ from cluster.tasks.wakeup import Wakeup
 
 log = logging.getLogger(__name__)
 
-READ_ERASURES: Final = "broker.Broker/ReadErasures"
+READ_ERASURES: Final = "blumfeld.broker.Broker/ReadErasures"
 INTERVAL_MS: Final = 1000
 TIMEOUT_MS: Final = 2000
 #: The shortest pause between two writes of the file, and between two rounds of calls.

@@ -31,7 +31,7 @@ log = logging.getLogger(__name__)
 ResponseT = TypeVar("ResponseT", bound=Response)
 
 #: Call between brokers: an empty request -> an OffsetReport as JSON.
-REPORT_OFFSETS: Final = "broker.Broker/ReportOffsets"
+REPORT_OFFSETS: Final = "blumfeld.broker.Broker/ReportOffsets"
 _GROUPS_TIMEOUT_S: Final = 2.0
 _CALL_TIMEOUT_MS: Final = 3000
 #: A report has no further groups once it has this many committed offsets or groups.

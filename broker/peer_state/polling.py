@@ -27,10 +27,10 @@ from cluster.timeouts import ATTEMPT_MS
 
 log = logging.getLogger(__name__)
 
-READ_VIEW: Final = "broker.Broker/ReadView"
+READ_VIEW: Final = "blumfeld.replication.Broker/ReadView"
 #: The calls of earlier releases for a part of a view: the metadata offset for 0.8.0, and the wall time for 0.7.0.
-PING: Final = "broker.Broker/Ping"
-READ_CLOCK: Final = "broker.Broker/ReadClock"
+PING: Final = "blumfeld.broker.Broker/Ping"
+READ_CLOCK: Final = "blumfeld.broker.Broker/ReadClock"
 #: How often all views are read, and the shortest pause between two rounds.
 INTERVAL_MS: Final = 2000
 PAUSE_MS: Final = 200

@@ -16,15 +16,7 @@ from broker.log.epochs import EpochEnd
 from broker.log.producers.snapshot import parse_snapshot
 from broker.log.producers.state import ProducerStates
 from broker.replication import imported_start
-from broker.replication.frames import (
-    FrameError,
-    PartitionPart,
-    decode_leader_frame,
-    decode_short_leader_frame,
-    encode_frame,
-    encode_short_follower_frame,
-    is_short,
-)
+from broker.replication.frames import FrameError, Framing, PartitionPart
 from broker.replication.partition import Partition
 from broker.replication.refusals import ask_for_epoch_end, cause_of
 from broker.replication.removals import purge_in, removals_of, spans_in, spans_of
@@ -73,6 +65,7 @@ class FollowerSession:
         leader_id: int,
         broker_id: int,
         broker_epoch: int,
+        framing: Framing,
         wake: Callable[[], None],
         retry_later: Callable[[TopicIdPartition], None],
         retry_after: Callable[[TopicIdPartition, Job[None]], None],
@@ -89,6 +82,7 @@ class FollowerSession:
         self._on_damage = on_damage
         self._is_disk_full = is_disk_full
         self.leader_id = leader_id
+        self._framing = framing
         self._wake = wake
         self._retry_later = retry_later
         self._retry_after = retry_after
@@ -173,12 +167,11 @@ class FollowerSession:
 
     def on_frame(self, frame: Buffer) -> None:
         """Handle a frame from the leader, keeping no reference to it. Raises FrameError and OSError."""
-        if is_short(frame):
+        header, parts = self._framing.decode_leader(frame)
+        self._on_parts(parts)
+        if header is None:
             self._leader_reads_short_frames = True
-            self._on_parts(decode_short_leader_frame(frame))
         else:
-            header, parts = decode_leader_frame(frame)
-            self._on_parts(parts)
             for refusal in header.refusals:
                 self._on_refusal(refusal)
             self._echo = header.echo or self._echo
@@ -229,17 +222,15 @@ class FollowerSession:
             if not acknowledge:
                 return None
             if self._leader_reads_short_frames:
-                return encode_short_follower_frame(acknowledge)
+                return self._framing.encode_follower(None, acknowledge)
         frame = FollowerFrame(
             hello=hello,
             subscribe=self._subscribe.values(),
             unsubscribe=self._unsubscribe,
-            ack_handles=acknowledge.keys(),
-            ack_offsets=acknowledge.values(),
             echo=self._echo,
         )
         self._subscribe, self._unsubscribe, self._echo = {}, [], 0
-        return encode_frame(frame)
+        return self._framing.encode_follower(frame, acknowledge)
 
     def take_unsynced(self) -> list[Partition]:
         """Return the partitions that must be synced before they are acknowledged. Call `on_synced` afterwards."""

@@ -1,29 +1,29 @@
-"""Frames of the replication stream: a header, followed by record batches that are not copied into it.
+"""Frames of the replication stream, which are the messages of `replication.proto`.
 
-The layout is described in `replication.proto`. The bytes come from another node, so lengths are checked before use.
+The tags and lengths of the `bytes` fields are written by hand, so that batches go from their file to the socket. A
+short frame, which has only such fields, is also read by hand, and its batches are not copied. The protobuf library
+reads every other frame. The bytes come from another node, so lengths are checked before use.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable
 from struct import Struct
-from typing import Final, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 from google.protobuf.message import DecodeError, Message
 
 from cluster.rpc.replication_pb2 import FollowerFrame, LeaderFrame
 from cluster.seams import Buffer
+from cluster.wire.primitives import decode_uvarint, encode_uvarint
 
-FOLLOW_METHOD = "replication.Replication/Follow"
+FOLLOW_METHOD = "blumfeld.replication.Replication/Follow"
 
-_LENGTH: Final = Struct(">I")
-_LENGTH_SIZE: Final = 4
-#: The flag in the first four bytes that marks a short frame, which has fixed-size rows instead of protobuf.
-_SHORT: Final = 1 << 31
-_LEADER_ROW: Final = Struct(">IqqI")
-_LEADER_ROW_SIZE: Final = 24
-_FOLLOWER_ROW: Final = Struct(">Iq")
-_FOLLOWER_ROW_SIZE: Final = 12
+LEADER_ROW: Final = Struct(">IqqI")
+FOLLOWER_ROW: Final = Struct(">Iq")
+#: A tag is the field's number and the wire type of `bytes`. The rows have the same number in both messages.
+_ROWS: Final = 7 << 3 | 2
+_BATCHES: Final = 8 << 3 | 2
 
-_Header = TypeVar("_Header", bound=Message)
+_Frame = TypeVar("_Frame", bound=Message)
 #: One partition in a leader's frame: handle, high watermark, log start offset, and a view of its batches.
 PartitionPart = tuple[int, int, int, memoryview]
 #: Like `PartitionPart`, but with the length of the batches instead of the view.
@@ -36,104 +36,107 @@ class FrameError(ValueError):
     """The peer sent an invalid frame."""
 
 
-def encode_frame(header: Message, payload: Sequence[Buffer] = ()) -> bytes:
-    head = header.SerializeToString()
-    return b"".join((_LENGTH.pack(len(head)), head, *payload))
+class Framing(NamedTuple):
+    """How one stream encodes its frames. None stands for the message of a short frame. Decoding raises FrameError."""
+
+    #: Adds the rows to the message, and returns the bytes that precede the batches.
+    encode_leader: Callable[[LeaderFrame | None, list[LeaderRow]], bytes]
+    decode_leader: Callable[[Buffer], tuple[LeaderFrame | None, list[PartitionPart]]]
+    #: Adds the end offsets, by handle, to the message.
+    encode_follower: Callable[[FollowerFrame | None, dict[int, int]], bytes]
+    decode_follower: Callable[[Buffer], tuple[FollowerFrame | None, list[Acknowledgement]]]
 
 
-def decode_follower_frame(frame: Buffer) -> FollowerFrame:
-    """Decode a follower's protobuf frame. Raises FrameError."""
-    header, payload = _split(frame, FollowerFrame)
-    if payload or len(header.ack_handles) != len(header.ack_offsets):
-        raise FrameError("a follower frame has a payload, or unequal numbers of ack handles and offsets")
-    return header
-
-
-def encode_leader_header(header: LeaderFrame, rows: list[LeaderRow]) -> bytes:
-    """Add `rows` to `header`, and return the encoded bytes that precede the batches."""
+def _encode_leader(message: LeaderFrame | None, rows: list[LeaderRow]) -> bytes:
+    pieces, size = [], 0
     for handle, high_watermark, log_start, length in rows:
-        header.handles.append(handle)
-        header.high_watermarks.append(high_watermark)
-        header.log_start_offsets.append(log_start)
-        header.lengths.append(length)
-    return encode_frame(header)
+        pieces.append(LEADER_ROW.pack(handle, high_watermark, log_start, length))
+        size += length
+    if message is not None:
+        return b"%b%c%b" % (with_rows(message, rows).SerializeToString(), _BATCHES, encode_uvarint(size))
+    packed = b"".join(pieces)
+    return b"%c%b%b%c%b" % (_ROWS, encode_uvarint(len(packed)), packed, _BATCHES, encode_uvarint(size))
 
 
-def decode_leader_frame(frame: Buffer) -> tuple[LeaderFrame, list[PartitionPart]]:
-    """Return the header and the parts of all partitions. Raises FrameError."""
-    header, payload = _split(frame, LeaderFrame)
-    try:
-        rows = list(zip(header.handles, header.high_watermarks, header.log_start_offsets, header.lengths, strict=True))
-    except ValueError:
-        raise FrameError("the per-partition lists of a leader frame differ in length") from None
-    return header, _with_batches(rows, payload, 0)
-
-
-def is_short(frame: Buffer) -> bool:
-    """Return whether the frame has fixed-size rows instead of a protobuf header."""
-    return len(frame) >= _LENGTH_SIZE and frame[0] >= 0x80
-
-
-def encode_short_leader_header(rows: list[LeaderRow]) -> bytes:
-    """Return the encoded bytes that precede the batches."""
-    pieces = [_LENGTH.pack(_SHORT | len(rows))]
-    for handle, high_watermark, log_start, length in rows:
-        pieces.append(_LEADER_ROW.pack(handle, high_watermark, log_start, length))
-    return b"".join(pieces)
-
-
-def decode_short_leader_frame(frame: Buffer) -> list[PartitionPart]:
-    """Return the parts of all partitions in a leader's short frame. Raises FrameError."""
-    end = _end_of_rows(frame, _LEADER_ROW_SIZE)
-    view = frame if isinstance(frame, memoryview) else memoryview(frame)
-    return _with_batches(_LEADER_ROW.iter_unpack(view[_LENGTH_SIZE:end]), view, end)
-
-
-def encode_short_follower_frame(offsets_by_handle: dict[int, int]) -> bytes:
-    pieces = [_LENGTH.pack(_SHORT | len(offsets_by_handle))]
-    for handle, end_offset in offsets_by_handle.items():
-        pieces.append(_FOLLOWER_ROW.pack(handle, end_offset))
-    return b"".join(pieces)
-
-
-def decode_short_follower_frame(frame: Buffer) -> list[Acknowledgement]:
-    """Return the acknowledgements in a follower's short frame. Raises FrameError."""
-    end = _end_of_rows(frame, _FOLLOWER_ROW_SIZE)
-    if end != len(frame):
-        raise FrameError("a follower frame must not have a payload")
-    return list(_FOLLOWER_ROW.iter_unpack(frame[_LENGTH_SIZE:]))
-
-
-def _end_of_rows(frame: Buffer, row_size: int) -> int:
-    first: int = _LENGTH.unpack_from(frame)[0]
-    count = first ^ _SHORT
-    end = _LENGTH_SIZE + count * row_size
-    if end > len(frame):
-        raise FrameError(f"{count} rows do not fit in a frame of {len(frame)} bytes")
-    return end
-
-
-def _with_batches(rows: Iterable[LeaderRow], view: memoryview, start: int) -> list[PartitionPart]:
-    """Pair each row with its batches, which must exactly fill `view` from `start` on."""
-    parts = []
-    position = start
-    for handle, high_watermark, log_start, length in rows:
-        parts.append((handle, high_watermark, log_start, view[position : position + length]))
-        position += length
-    if position != len(view):
-        raise FrameError(f"a leader frame has {len(view) - start} bytes of batches, but announced {position - start}")
-    return parts
-
-
-def _split(frame: Buffer, kind: type[_Header]) -> tuple[_Header, memoryview]:
+def _decode_leader(frame: Buffer) -> tuple[LeaderFrame | None, list[PartitionPart]]:
     view = memoryview(frame)
-    if len(view) < _LENGTH_SIZE:
-        raise FrameError(f"a frame of {len(view)} bytes is too short")
-    (length,) = _LENGTH.unpack_from(view)
-    end = _LENGTH_SIZE + length
-    if end > len(view):
-        raise FrameError(f"a header of {length} bytes does not fit in a frame of {len(view)}")
     try:
-        return kind.FromString(bytes(view[_LENGTH_SIZE:end])), view[end:]
+        rows_size, rows_at = decode_uvarint(view, 1)
+        rows_end = rows_at + rows_size
+        size, batches_at = decode_uvarint(view, rows_end + 1)
+        is_short = view[0] == _ROWS and view[rows_end] == _BATCHES and batches_at + size == len(view)
+    except (IndexError, ValueError):
+        is_short = False
+    if is_short and not rows_size % LEADER_ROW.size:
+        return None, with_batches(LEADER_ROW.iter_unpack(view[rows_at:rows_end]), view[batches_at:])
+    message = parse(LeaderFrame, view)
+    return message, with_batches(rows_in(message), memoryview(message.batches))
+
+
+def _encode_follower(message: FollowerFrame | None, offsets: dict[int, int]) -> bytes:
+    if message is not None:
+        return with_offsets(message, offsets).SerializeToString()
+    packed = b"".join(map(FOLLOWER_ROW.pack, offsets.keys(), offsets.values()))
+    return b"%c%b%b" % (_ROWS, encode_uvarint(len(packed)), packed)
+
+
+def _decode_follower(frame: Buffer) -> tuple[FollowerFrame | None, list[Acknowledgement]]:
+    try:
+        size, rows_at = decode_uvarint(frame, 1)
+        is_short = frame[0] == _ROWS and rows_at + size == len(frame)
+    except (IndexError, ValueError):
+        is_short = False
+    if is_short and not size % FOLLOWER_ROW.size:
+        return None, list(FOLLOWER_ROW.iter_unpack(frame[rows_at:]))
+    message = parse(FollowerFrame, frame)
+    return message, acknowledgements_in(message)
+
+
+DECLARED_FRAMING: Final = Framing(_encode_leader, _decode_leader, _encode_follower, _decode_follower)
+
+
+def parse(kind: type[_Frame], data: Buffer) -> _Frame:
+    try:
+        return kind.FromString(bytes(data))
     except DecodeError as error:
         raise FrameError(str(error)) from None
+
+
+def with_rows(message: LeaderFrame, rows: list[LeaderRow]) -> LeaderFrame:
+    for handle, high_watermark, log_start, length in rows:
+        message.handles.append(handle)
+        message.high_watermarks.append(high_watermark)
+        message.log_start_offsets.append(log_start)
+        message.lengths.append(length)
+    return message
+
+
+def rows_in(message: LeaderFrame) -> list[LeaderRow]:
+    lists = (message.handles, message.high_watermarks, message.log_start_offsets, message.lengths)
+    if len(set(map(len, lists))) > 1 or len(message.rows) % LEADER_ROW.size:
+        raise FrameError("a leader frame has lists of different lengths, or an incomplete row")
+    return [*zip(*lists, strict=True), *LEADER_ROW.iter_unpack(message.rows)]
+
+
+def with_offsets(message: FollowerFrame, offsets: dict[int, int]) -> FollowerFrame:
+    message.ack_handles.extend(offsets.keys())
+    message.ack_offsets.extend(offsets.values())
+    return message
+
+
+def acknowledgements_in(message: FollowerFrame) -> list[Acknowledgement]:
+    if len(message.ack_handles) != len(message.ack_offsets) or len(message.rows) % FOLLOWER_ROW.size:
+        raise FrameError("a follower frame has unequal numbers of ack handles and offsets, or an incomplete row")
+    return [*zip(message.ack_handles, message.ack_offsets, strict=True), *FOLLOWER_ROW.iter_unpack(message.rows)]
+
+
+def with_batches(rows: Iterable[LeaderRow], batches: memoryview) -> list[PartitionPart]:
+    """Pair each row with its batches. The rows must use up all of `batches`."""
+    parts = []
+    position = 0
+    for handle, high_watermark, log_start, length in rows:
+        parts.append((handle, high_watermark, log_start, batches[position : position + length]))
+        position += length
+    if position != len(batches):
+        raise FrameError(f"a leader frame has {len(batches)} bytes of batches, but announced {position}")
+    return parts

@@ -20,12 +20,8 @@ from broker.replication import imported_start
 from broker.replication.frames import (
     Acknowledgement,
     FrameError,
+    Framing,
     LeaderRow,
-    decode_follower_frame,
-    decode_short_follower_frame,
-    encode_leader_header,
-    encode_short_leader_header,
-    is_short,
 )
 from broker.replication.partition import Partition
 from broker.replication.refusals import log_refusal, metadata_refusal, start_refusal
@@ -157,6 +153,7 @@ class LeaderSession:
         *,
         broker_id: int,
         broker_epoch: int,
+        framing: Framing,
         find: Callable[[TopicIdPartition], Partition | None],
         limits: SessionLimits,
         wake: Callable[[], None],
@@ -169,6 +166,7 @@ class LeaderSession:
         self._on_failure = on_failure
         self.broker_id = broker_id
         self.broker_epoch = broker_epoch
+        self._framing = framing
         self._find = find
         self._limits = limits
         self._wake = wake
@@ -205,14 +203,15 @@ class LeaderSession:
         self._needs_sync = False
 
     def receive(self, frame: Buffer, now_ms: int) -> None:
-        """Handle a received frame, short or protobuf. Raises FrameError."""
-        if is_short(frame):
-            self._on_acknowledgements(decode_short_follower_frame(frame), now_ms)
-        else:
-            self.on_frame(decode_follower_frame(frame), now_ms)
+        """Handle a received frame. Raises FrameError if the follower violates the protocol or has stopped reading."""
+        message, acknowledgements = self._framing.decode_follower(frame)
+        if message is not None:
+            self._on_subscriptions(message, now_ms)
+        self._on_acknowledgements(acknowledgements, now_ms)
+        if message is not None and message.echo:
+            self._on_echo(message.echo, now_ms)
 
-    def on_frame(self, frame: FollowerFrame, now_ms: int) -> None:
-        """Handle a protobuf frame. Raises FrameError if the follower violates the protocol or has stopped reading."""
+    def _on_subscriptions(self, frame: FollowerFrame, now_ms: int) -> None:
         if len(self._refusals) > self._limits.refusals:
             raise FrameError(f"the follower has not read {len(self._refusals)} refusals")
         self._supports_echo |= frame.hello.echoes
@@ -221,9 +220,6 @@ class LeaderSession:
             self._end(handle, now_ms)
         for request in frame.subscribe:
             self._subscribe(request, now_ms)
-        self._on_acknowledgements(list(zip(frame.ack_handles, frame.ack_offsets, strict=True)), now_ms)
-        if frame.echo:
-            self._on_echo(frame.echo, now_ms)
 
     def _on_echo(self, number: int, now_ms: int) -> None:
         for subscription in [each for each, (first, _) in self._awaiting_echo.items() if first <= number]:
@@ -454,10 +450,10 @@ class LeaderSession:
     def _header(self, rows: list[LeaderRow]) -> bytes:
         """Encode the frame header, with any pending refusals and echo request."""
         if self._reads_short_frames and not (self._refusals or self._echo_due):
-            return encode_short_leader_header(rows)
+            return self._framing.encode_leader(None, rows)
         header = LeaderFrame(refusals=self._refusals, echo=self._echo if self._echo_due else 0)
         self._refusals, self._echo_due = [], False
-        return encode_leader_header(header, rows)
+        return self._framing.encode_leader(header, rows)
 
     def _add_to_frame(
         self,

@@ -22,7 +22,7 @@ from cluster.wire.schema import Api, Request, Response
 
 ResponseT = TypeVar("ResponseT", bound=Response)
 
-ASK: Final = "broker.Broker/Ask"
+ASK: Final = "blumfeld.broker.Broker/Ask"
 #: The APIs that a broker serves to other brokers.
 _SERVED_APIS: Final = frozenset(
     api.key

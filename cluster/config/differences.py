@@ -80,7 +80,7 @@ OWN_KEYS: Final[Mapping[str, str]] = {
     "The key describes the node itself.": """
         node.id broker.id process.roles broker.rack blumfeld.machine blumfeld.brokers blumfeld.cluster.id listeners
         advertised.listeners listener.security.protocol.map controller.listener.names inter.broker.listener.name
-        blumfeld.node.port controller.quorum.voters controller.quorum.bootstrap.servers
+        blumfeld.node.port blumfeld.node.transport controller.quorum.voters controller.quorum.bootstrap.servers
         controller.quorum.auto.join.enable log.dirs log.dir metadata.log.dir blumfeld.base.dir blumfeld.readiness.file
         blumfeld.metrics.listener blumfeld.metrics.series.max blumfeld.registry.listener blumfeld.registry.client.config
         blumfeld.http.allowed.hosts blumfeld.rest.* blumfeld.log.format blumfeld.log.dir.ephemeral

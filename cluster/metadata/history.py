@@ -10,7 +10,7 @@ from cluster.metadata.records import Cause
 from cluster.structures.value_class import value_class
 
 #: Call to any controller: HistoryQuery -> HistoryPage.
-QUERY_HISTORY: Final = "controller.Controller/QueryHistory"
+QUERY_HISTORY: Final = "blumfeld.controller.Controller/QueryHistory"
 #: The maximum number of events that one query returns.
 EVENTS_PER_QUERY_MAX: Final = 5000
 

@@ -11,21 +11,21 @@ from cluster.metadata.results import AppliedCommand
 from cluster.structures.value_class import value_class
 
 #: Call: SubmitRequest -> SubmitResponse.
-SUBMIT = "controller.Controller/Submit"
+SUBMIT = "blumfeld.controller.Controller/Submit"
 #: Stream to any controller: the broker sends one WatchRequest, then receives WatchChunks indefinitely.
-WATCH = "controller.Controller/Watch"
+WATCH = "blumfeld.controller.Controller/Watch"
 #: Stream to the active controller: the broker sends Heartbeats and receives a HeartbeatAnswer for each.
-SESSION = "controller.Controller/Session"
+SESSION = "blumfeld.controller.Controller/Session"
 #: Call: StatusRequest -> StatusResponse.
-STATUS = "controller.Controller/Status"
+STATUS = "blumfeld.controller.Controller/Status"
 #: Call: ChangeVotersRequest -> SubmitResponse, whose result is Done or CommandFailed.
-CHANGE_VOTERS = "controller.Controller/ChangeVoters"
+CHANGE_VOTERS = "blumfeld.controller.Controller/ChangeVoters"
 #: Call between controllers: ChecksumsRequest -> ChecksumsResponse.
-CHECKSUMS = "controller.Controller/Checksums"
+CHECKSUMS = "blumfeld.controller.Controller/Checksums"
 #: Call to the leader by a controller that stops because it has another history. Request and response are empty.
-REPORT_OTHER_HISTORY = "controller.Controller/ReportOtherHistory"
+REPORT_OTHER_HISTORY = "blumfeld.controller.Controller/ReportOtherHistory"
 #: Call served by brokers: ProbeRequest -> ProbeResponse.
-PROBE = "broker.Broker/Probe"
+PROBE = "blumfeld.controller.Broker/Probe"
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

@@ -93,10 +93,13 @@ class Http2Stream:
         "_sender",
         "_unread",
         "connection",
+        "has_earlier_path",
         "id",
         "is_half_closed",
         "on_end",
+        "outlives_requests",
         "reason",
+        "response_headers",
         "unacknowledged",
         "window",
     )
@@ -109,6 +112,11 @@ class Http2Stream:
         self.reason: str | None = None
         #: Whether the peer has finished sending but is still receiving.
         self.is_half_closed = False
+        #: Whether `recv` then waits for the end of the stream. A stub finishes sending after the one request of Watch.
+        self.outlives_requests = False
+        self.has_earlier_path = False
+        #: On the client's side, the first headers. Those of a refused request have its status.
+        self.response_headers: Headers = {}
         #: Called once, when the stream has ended in both directions.
         self.on_end: Callable[[], None] | None = None
         self.connection = connection
@@ -212,7 +220,7 @@ class Http2Stream:
 
     def _check_open(self) -> None:
         """Raise StreamBroken if no more messages can arrive."""
-        if self.reason is not None or self.is_half_closed:
+        if self.reason is not None or (self.is_half_closed and not self.outlives_requests):
             raise StreamBroken(self.reason or "the other side ended it")
 
     async def _wait(self) -> None:
@@ -228,6 +236,12 @@ class Http2Stream:
             self.connection.reset(self, _CANCEL)
             self.end("aborted")
         self._inbox.clear()
+
+    async def wait_for_headers(self) -> None:
+        """Wait for the response headers, as the client. Raises StreamBroken."""
+        while not self.response_headers:
+            self._check_open()
+            await self._wait()
 
     # Methods for the server.
 
@@ -264,7 +278,15 @@ class Http2Stream:
 
     def half_close(self) -> None:
         self.is_half_closed = True
-        self._wake(self._receiver)
+        if not self.outlives_requests:
+            self._wake(self._receiver)
+
+    def on_response_headers(self, headers: Headers) -> None:
+        self.response_headers = self.response_headers or headers
+        if error := _error_in(headers):
+            self.end(error)
+        elif self._on_message is None:
+            self._wake(self._receiver)
 
     def wake_sender(self) -> None:
         self._wake(self._sender)
@@ -689,8 +711,8 @@ class Http2Connection(asyncio.BufferedProtocol):
                 return
             self._streams[stream_id] = stream
             self._server.on_open(stream, headers)
-        elif stream is not None and (error := _error_in(headers)):
-            stream.end(error)
+        elif stream is not None:
+            stream.on_response_headers(headers)
         if stream is not None and flags & _END_STREAM:
             self._on_end(stream)
 

@@ -1,14 +1,13 @@
 """A `Net` that runs gRPC on the event loop (`cluster/net/http2.py`), with TLS, SASL and ports shared with clients.
 
-It handles all incoming traffic, outgoing streams for `methods`, and all outgoing traffic that needs credentials or
-leaves the machine, because grpcio's own timers cancel slow lookups. Other outgoing traffic uses grpcio. The wire
-protocol is the same, so a peer may use either.
+It handles all incoming traffic, and by default the outgoing traffic too, except for calls on loopback without
+credentials. Those use grpcio. The wire protocol is the same, so a peer may use either.
 """
 
 import asyncio
 import logging
 import socket
-from collections.abc import Awaitable, Callable, Collection, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
 from functools import partial
 from typing import Any, Final, NamedTuple, TypeVar
 from urllib.parse import quote
@@ -18,8 +17,9 @@ from cluster.diagnostics.rate_limited_log import RateLimitedLog
 from cluster.host.clock import SystemClock
 from cluster.ids import Endpoint
 from cluster.net.dialer import Dialer
+from cluster.net.earlier_paths import DECLARED_PATHS, EARLIER_PATHS, first_path
 from cluster.net.failures import report_failure
-from cluster.net.grpc_net import PEER_KEY, GrpcNet
+from cluster.net.grpc_net import ACCEPTED_KEY, PEER_KEY, GrpcNet
 from cluster.net.header_codec import HeaderList, Headers
 from cluster.net.http2 import KEEPALIVE_S, MAX_MESSAGE_BYTES, Http2Connection, Http2Stream
 from cluster.net.node_security import (
@@ -29,7 +29,6 @@ from cluster.net.node_security import (
     Credentials,
     LoginFailed,
     NodeSecurity,
-    NoSecurity,
 )
 from cluster.net.port import Port
 from cluster.net.receivers import CLUSTER_KEY, RECEIVER_KEY, mismatch
@@ -53,6 +52,7 @@ _REVOCATION_CHECK_S: Final = 1.0
 _REASON_CHARS_MAX: Final = 500
 _CONTENT_TYPE: Final = ("content-type", "application/grpc")
 _RESPONSE_HEADERS: Final = ((":status", "200"), _CONTENT_TYPE)
+_ACCEPTING_HEADERS: Final = (*_RESPONSE_HEADERS, (ACCEPTED_KEY, "true"))
 _OK_TRAILERS: Final = (("grpc-status", "0"),)
 #: gRPC's status codes.
 _UNKNOWN: Final = 2
@@ -92,16 +92,19 @@ class _CloseWithWarning(asyncio.Protocol):
 
 
 class LoopNet:
-    """The `Net` of one process. `name` identifies it to its peers. `calls` sends the traffic of grpcio."""
+    """The `Net` of one process. `name` identifies it to its peers.
+
+    With `uses_grpcio`, grpcio carries all outgoing traffic that needs neither TLS nor a login.
+    """
 
     max_message_bytes = MAX_MESSAGE_BYTES
 
     def __init__(
         self,
         name: str,
-        methods: Collection[str],
-        calls: GrpcNet | None = None,
-        security: NodeSecurity | None = None,
+        *,
+        security: NodeSecurity,
+        uses_grpcio: bool = False,
         kafka_clients: KafkaClientProtocol = _CloseWithWarning,
         timeouts: Timeouts = DEFAULT_TIMEOUTS,
     ) -> None:
@@ -109,9 +112,9 @@ class LoopNet:
         #: A node sends at once, but may be slow. A port that is shared with clients can set a shorter time.
         self.first_bytes_s = timeouts.progress_ms / 1000
         self._name = name
-        self._methods = frozenset(methods)
-        self._grpc = calls or GrpcNet(name, timeouts)
-        self._security = security or NoSecurity()
+        self._uses_grpcio = uses_grpcio
+        self._grpc = GrpcNet(name, timeouts)
+        self._security = security
         self._kafka_clients = kafka_clients
         self._calls: dict[str, CallHandler] = {}
         self._handlers: dict[str, StreamHandler] = {}
@@ -120,6 +123,8 @@ class LoopNet:
         self._warnings = RateLimitedLog(log, SystemClock())
         #: All incoming and outgoing connections.
         self._connections: set[Http2Connection] = set()
+        #: The outgoing connections whose peer has served a call only by its earlier path.
+        self._to_earlier_peers: set[Http2Connection] = set()
         self._keepalives = SharedTimer(KEEPALIVE_S)
         #: Unauthenticated incoming connections with their timeouts, oldest first.
         self._unauthenticated: dict[Http2Connection, asyncio.TimerHandle] = {}
@@ -137,25 +142,32 @@ class LoopNet:
         self, peer: Endpoint, method: str, request: bytes, timeout_ms: int, *, receiver: str = ANY_RECEIVER
     ) -> bytes:
         credentials = self._security.credentials(peer)
-        if credentials is None and is_loopback(peer.host):
-            return await self._grpc.call(peer, method, request, timeout_ms, receiver=receiver)
-        work = self._call(_Target(peer, receiver, credentials or Credentials()), method, request)
-        return await _with_timeout(timeout_ms, f"{method} at {peer}", work)
+        target = _Target(peer, receiver, credentials or Credentials())
+        if self._is_for_grpcio(target) or (credentials is None and is_loopback(peer.host)):
+            key = target.credentials.key
+            return await self._grpc.call(peer, method, request, timeout_ms, receiver=receiver, key=key)
+        return await _with_timeout(timeout_ms, f"{method} at {peer}", self._call(target, method, request))
 
     async def open(self, peer: Endpoint, method: str, timeout_ms: int, *, receiver: str = ANY_RECEIVER) -> Stream:
-        credentials = self._security.credentials(peer)
-        if credentials is None and is_loopback(peer.host) and method not in self._methods:
-            return await self._grpc.open(peer, method, timeout_ms, receiver=receiver)
-        target = _Target(peer, receiver, credentials or Credentials())
+        target = _Target(peer, receiver, self._security.credentials(peer) or Credentials())
+        if self._is_for_grpcio(target):
+            return await self._grpc.open(peer, method, timeout_ms, receiver=receiver, key=target.credentials.key)
         work = self._dialer.exclusive(
             peer, receiver, method, target.credentials.tls, partial(self._open, target, method)
         )
         return await _with_timeout(timeout_ms, f"{method} at {peer}", work)
 
+    def _is_for_grpcio(self, target: _Target) -> bool:
+        return self._uses_grpcio and target.credentials.tls is None and target.credentials.log_in is None
+
     async def _call(self, target: _Target, method: str, request: bytes) -> bytes:
         peer, receiver, credentials = target
         connection = await self._dialer.shared(peer, receiver, credentials.tls, partial(self._log_in, target))
-        headers = self._request_headers(target, method)
+        path = first_path(method, is_earlier_peer=connection in self._to_earlier_peers)
+        return await self._call_path(target, path, request, connection)
+
+    async def _call_path(self, target: _Target, path: str, request: bytes, connection: Http2Connection) -> bytes:
+        headers = self._request_headers(target, path)
         sent = connection.try_call(headers, request)
         stream = sent or connection.open(headers)
         try:
@@ -163,36 +175,47 @@ class LoopNet:
                 await stream.send(request)
                 connection.end_request(stream)
             return await stream.recv()
-        except BaseException:
+        except BaseException as error:
             stream.abort()
-            raise
+            if not (isinstance(error, StreamBroken) and _lacks_declared_path(stream, path)):
+                raise
+        response = await self._call_path(target, EARLIER_PATHS[path], request, connection)
+        if connection in self._connections:
+            self._to_earlier_peers.add(connection)
+        return response
 
     async def _open(self, target: _Target, method: str, connection: Http2Connection) -> Http2Stream:
         await self._log_in(target, connection)
         stream = connection.open(self._request_headers(target, method))
+        await stream.wait_for_headers()
+        if _lacks_declared_path(stream, method):
+            stream = connection.open(self._request_headers(target, EARLIER_PATHS[method]))
+            stream.has_earlier_path = True
+        if ACCEPTED_KEY not in stream.response_headers:
+            # This raises the refusal, or returns the empty message with which an earlier release accepts.
+            await stream.recv()
         stream.on_end = lambda: connection.close("the stream ended")
-        # An empty message says that the stream is accepted.
-        await stream.recv()
+        if stream.reason is not None:
+            stream.on_end()
         return stream
 
     async def _log_in(self, target: _Target, connection: Http2Connection) -> None:
         if (log_in := target.credentials.log_in) is not None:
             try:
-                await log_in(connection.open(self._request_headers(target, LOGIN_METHOD)))
+                await log_in(connection.open(self._request_headers(target, first_path(LOGIN_METHOD))))
             except (LoginFailed, StreamBroken) as error:
                 raise OSError(f"the login failed: {error}") from None
 
-    def _request_headers(self, target: _Target, method: str) -> HeaderList:
+    def _request_headers(self, target: _Target, path: str) -> HeaderList:
         peer, receiver, credentials = target
         return (
             (":method", "POST"),
             (":scheme", "http" if credentials.tls is None else "https"),
-            (":path", f"/{method}"),
+            (":path", f"/{path}"),
             (":authority", str(peer)),
             ("te", "trailers"),
             _CONTENT_TYPE,
-            *self._grpc.headers_for(receiver),
-            *(() if credentials.key is None else ((KEY_HEADER, credentials.key),)),
+            *self._grpc.headers_for(receiver, credentials.key),
         )
 
     # Starting and stopping.
@@ -230,6 +253,7 @@ class LoopNet:
 
     def _on_lost(self, connection: Http2Connection) -> None:
         self._connections.discard(connection)
+        self._to_earlier_peers.discard(connection)
         self._lift_limits(connection)
 
     # Incoming.
@@ -284,7 +308,9 @@ class LoopNet:
 
     def on_open(self, stream: Http2Stream, headers: Headers, incoming: "_Incoming") -> None:
         """Authorize a request and start its handler, or reject it."""
-        method, peer = headers.get(":path", "").removeprefix("/"), headers.get(PEER_KEY, "")
+        path, peer = headers.get(":path", "").removeprefix("/"), headers.get(PEER_KEY, "")
+        # From here on a call has one name, so that both of its paths pass the same checks.
+        method, stream.has_earlier_path = DECLARED_PATHS.get(path, path), path in DECLARED_PATHS
         receiver, cluster = headers.get(RECEIVER_KEY, ""), headers.get(CLUSTER_KEY, "")
         if (reason := mismatch(receiver, cluster, self._name, self._grpc.cluster_id())) is not None:
             self._warn(incoming.address, f"{method[:60]} as {peer[:40]}: {reason}")
@@ -370,11 +396,15 @@ class LoopNet:
         stream.finish(trailers)
 
     async def _serve_stream(self, handler: StreamHandler, peer: str, stream: Http2Stream) -> None:
-        stream.begin(_RESPONSE_HEADERS)
-        try:
-            await stream.send(b"")
-        except StreamBroken:
+        if stream.reason is not None:
             return
+        stream.outlives_requests = not stream.has_earlier_path
+        stream.begin(_RESPONSE_HEADERS if stream.has_earlier_path else _ACCEPTING_HEADERS)
+        if stream.has_earlier_path:
+            try:
+                await stream.send(b"")
+            except StreamBroken:
+                return
         running = asyncio.ensure_future(handler(peer, stream))
         stream.on_end = lambda: self._cancel_soon(running)
         trailers: HeaderList = _OK_TRAILERS
@@ -446,6 +476,10 @@ async def _with_timeout(timeout_ms: int, description: str, work: Awaitable[Resul
         raise Unavailable(f"{description}: no response in {timeout_ms} ms") from None
     except (OSError, StreamBroken) as error:
         raise unavailable(description, str(error)) from None
+
+
+def _lacks_declared_path(stream: Http2Stream, path: str) -> bool:
+    return path in EARLIER_PATHS and stream.response_headers.get("grpc-status") == str(_UNIMPLEMENTED)
 
 
 def _cancel(task: "asyncio.Task[None]") -> None:

@@ -16,7 +16,7 @@ from cluster.seams import Stream
 from cluster.structures.value_class import value_class
 
 #: The stream on which a caller authenticates before it uses the connection.
-LOGIN_METHOD: Final = "blumfeld.Node/Login"
+LOGIN_METHOD: Final = "blumfeld.broker.Node/Login"
 #: The request header that carries the key of the broker being called.
 KEY_HEADER: Final = "blumfeld-key"
 

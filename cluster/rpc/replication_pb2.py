@@ -14,7 +14,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n&blumfeld/cluster/rpc/replication.proto\x12\x14\x62lumfeld.replication\"\xbc\x01\n\rFollowerFrame\x12*\n\x05hello\x18\x01 \x01(\x0b\x32\x1b.blumfeld.replication.Hello\x12\x32\n\tsubscribe\x18\x02 \x03(\x0b\x32\x1f.blumfeld.replication.Subscribe\x12\x13\n\x0bunsubscribe\x18\x03 \x03(\r\x12\x13\n\x0b\x61\x63k_handles\x18\x04 \x03(\r\x12\x13\n\x0b\x61\x63k_offsets\x18\x05 \x03(\x03\x12\x0c\n\x04\x65\x63ho\x18\x06 \x01(\x04\"\\\n\x05Hello\x12\x11\n\tbroker_id\x18\x01 \x01(\x05\x12\x14\n\x0c\x62roker_epoch\x18\x02 \x01(\x03\x12\x0e\n\x06\x65\x63hoes\x18\x03 \x01(\x08\x12\x1a\n\x12reads_short_frames\x18\x04 \x01(\x08\"\xcd\x02\n\tSubscribe\x12\x0e\n\x06handle\x18\x01 \x01(\r\x12\x10\n\x08topic_id\x18\x02 \x01(\x0c\x12\x11\n\tpartition\x18\x03 \x01(\x05\x12\x14\n\x0cleader_epoch\x18\x04 \x01(\x05\x12\x12\n\nend_offset\x18\x05 \x01(\x03\x12\x12\n\nlast_epoch\x18\x06 \x01(\x05\x12\x14\n\x0c\x61\x63ked_offset\x18\x07 \x01(\x03\x12\x30\n\x08removals\x18\x08 \x01(\x0b\x32\x1e.blumfeld.replication.Removals\x12\x1c\n\x14\x63laimed_start_offset\x18\t \x01(\x03\x12\x1a\n\x12\x61sks_for_epoch_end\x18\n \x01(\x08\x12\x14\n\x0cstart_offset\x18\x0b \x01(\x03\x12\x1a\n\x12\x66inal_start_offset\x18\x0c \x01(\x03\x12\x19\n\x11\x66inal_start_epoch\x18\r \x01(\x05\"c\n\x08Removals\x12\x14\n\x0cpurge_offset\x18\x01 \x01(\x03\x12\x13\n\x0bpurge_stamp\x18\x02 \x01(\x03\x12,\n\x08given_up\x18\x03 \x03(\x0b\x32\x1a.blumfeld.replication.Span\"G\n\x04Span\x12\x14\n\x0cleader_epoch\x18\x01 \x01(\x05\x12\x14\n\x0c\x66irst_offset\x18\x02 \x01(\x03\x12\x13\n\x0bnext_offset\x18\x03 \x01(\x03\"\xa2\x01\n\x0bLeaderFrame\x12\x0f\n\x07handles\x18\x01 \x03(\r\x12\x17\n\x0fhigh_watermarks\x18\x02 \x03(\x03\x12\x19\n\x11log_start_offsets\x18\x03 \x03(\x03\x12\x0f\n\x07lengths\x18\x04 \x03(\r\x12/\n\x08refusals\x18\x05 \x03(\x0b\x32\x1d.blumfeld.replication.Refusal\x12\x0c\n\x04\x65\x63ho\x18\x06 \x01(\x04\"\x9e\x04\n\x07Refusal\x12\x0e\n\x06handle\x18\x01 \x01(\r\x12\x12\n\nerror_code\x18\x02 \x01(\x05\x12\x11\n\tdiverging\x18\x03 \x01(\x08\x12\x17\n\x0f\x64iverging_epoch\x18\x04 \x01(\x05\x12\x1c\n\x14\x64iverging_end_offset\x18\x05 \x01(\x03\x12\x18\n\x10log_start_offset\x18\x06 \x01(\x03\x12\x30\n\x08removals\x18\x07 \x01(\x0b\x32\x1e.blumfeld.replication.Removals\x12\x11\n\tproducers\x18\x08 \x01(\x0c\x12\x32\n\x05\x63\x61use\x18\t \x01(\x0e\x32#.blumfeld.replication.Refusal.Cause\x12\x1c\n\x14segment_base_offsets\x18\n \x03(\x03\x12*\n\x06\x65pochs\x18\x0b \x03(\x0b\x32\x1a.blumfeld.replication.Span\x12\x16\n\x0ehigh_watermark\x18\x0c \x01(\x03\"\xaf\x01\n\x05\x43\x61use\x12\x0b\n\x07UNNAMED\x10\x00\x12\x14\n\x10METADATA_DIFFERS\x10\x01\x12\x0c\n\x08\x44IVERGED\x10\x02\x12\x13\n\x0f\x42\x45LOW_LOG_START\x10\x03\x12\x11\n\rEPOCH_EVICTED\x10\x04\x12\x10\n\x0cMISSED_PURGE\x10\x05\x12\x12\n\x0eMISSED_GIVE_UP\x10\x06\x12\x12\n\x0eLEADER_DAMAGED\x10\x07\x12\x13\n\x0f\x41\x42OVE_LOG_START\x10\x08\"\x11\n\x0fReadViewRequest\"\xbc\x01\n\nBrokerView\x12\x11\n\tbroker_id\x18\x01 \x01(\x05\x12\x0f\n\x07wall_ms\x18\x02 \x01(\x03\x12\x17\n\x0fmetadata_offset\x18\x03 \x01(\x03\x12@\n\x08settings\x18\x04 \x03(\x0b\x32..blumfeld.replication.BrokerView.SettingsEntry\x1a/\n\rSettingsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x32\x63\n\x0bReplication\x12T\n\x06\x46ollow\x12#.blumfeld.replication.FollowerFrame\x1a!.blumfeld.replication.LeaderFrame(\x01\x30\x01\x32]\n\x06\x42roker\x12S\n\x08ReadView\x12%.blumfeld.replication.ReadViewRequest\x1a .blumfeld.replication.BrokerViewb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n&blumfeld/cluster/rpc/replication.proto\x12\x14\x62lumfeld.replication\"\xca\x01\n\rFollowerFrame\x12*\n\x05hello\x18\x01 \x01(\x0b\x32\x1b.blumfeld.replication.Hello\x12\x32\n\tsubscribe\x18\x02 \x03(\x0b\x32\x1f.blumfeld.replication.Subscribe\x12\x13\n\x0bunsubscribe\x18\x03 \x03(\r\x12\x13\n\x0b\x61\x63k_handles\x18\x04 \x03(\r\x12\x13\n\x0b\x61\x63k_offsets\x18\x05 \x03(\x03\x12\x0c\n\x04\x65\x63ho\x18\x06 \x01(\x04\x12\x0c\n\x04rows\x18\x07 \x01(\x0c\"\\\n\x05Hello\x12\x11\n\tbroker_id\x18\x01 \x01(\x05\x12\x14\n\x0c\x62roker_epoch\x18\x02 \x01(\x03\x12\x0e\n\x06\x65\x63hoes\x18\x03 \x01(\x08\x12\x1a\n\x12reads_short_frames\x18\x04 \x01(\x08\"\xcd\x02\n\tSubscribe\x12\x0e\n\x06handle\x18\x01 \x01(\r\x12\x10\n\x08topic_id\x18\x02 \x01(\x0c\x12\x11\n\tpartition\x18\x03 \x01(\x05\x12\x14\n\x0cleader_epoch\x18\x04 \x01(\x05\x12\x12\n\nend_offset\x18\x05 \x01(\x03\x12\x12\n\nlast_epoch\x18\x06 \x01(\x05\x12\x14\n\x0c\x61\x63ked_offset\x18\x07 \x01(\x03\x12\x30\n\x08removals\x18\x08 \x01(\x0b\x32\x1e.blumfeld.replication.Removals\x12\x1c\n\x14\x63laimed_start_offset\x18\t \x01(\x03\x12\x1a\n\x12\x61sks_for_epoch_end\x18\n \x01(\x08\x12\x14\n\x0cstart_offset\x18\x0b \x01(\x03\x12\x1a\n\x12\x66inal_start_offset\x18\x0c \x01(\x03\x12\x19\n\x11\x66inal_start_epoch\x18\r \x01(\x05\"c\n\x08Removals\x12\x14\n\x0cpurge_offset\x18\x01 \x01(\x03\x12\x13\n\x0bpurge_stamp\x18\x02 \x01(\x03\x12,\n\x08given_up\x18\x03 \x03(\x0b\x32\x1a.blumfeld.replication.Span\"G\n\x04Span\x12\x14\n\x0cleader_epoch\x18\x01 \x01(\x05\x12\x14\n\x0c\x66irst_offset\x18\x02 \x01(\x03\x12\x13\n\x0bnext_offset\x18\x03 \x01(\x03\"\xc1\x01\n\x0bLeaderFrame\x12\x0f\n\x07handles\x18\x01 \x03(\r\x12\x17\n\x0fhigh_watermarks\x18\x02 \x03(\x03\x12\x19\n\x11log_start_offsets\x18\x03 \x03(\x03\x12\x0f\n\x07lengths\x18\x04 \x03(\r\x12/\n\x08refusals\x18\x05 \x03(\x0b\x32\x1d.blumfeld.replication.Refusal\x12\x0c\n\x04\x65\x63ho\x18\x06 \x01(\x04\x12\x0c\n\x04rows\x18\x07 \x01(\x0c\x12\x0f\n\x07\x62\x61tches\x18\x08 \x01(\x0c\"\x9e\x04\n\x07Refusal\x12\x0e\n\x06handle\x18\x01 \x01(\r\x12\x12\n\nerror_code\x18\x02 \x01(\x05\x12\x11\n\tdiverging\x18\x03 \x01(\x08\x12\x17\n\x0f\x64iverging_epoch\x18\x04 \x01(\x05\x12\x1c\n\x14\x64iverging_end_offset\x18\x05 \x01(\x03\x12\x18\n\x10log_start_offset\x18\x06 \x01(\x03\x12\x30\n\x08removals\x18\x07 \x01(\x0b\x32\x1e.blumfeld.replication.Removals\x12\x11\n\tproducers\x18\x08 \x01(\x0c\x12\x32\n\x05\x63\x61use\x18\t \x01(\x0e\x32#.blumfeld.replication.Refusal.Cause\x12\x1c\n\x14segment_base_offsets\x18\n \x03(\x03\x12*\n\x06\x65pochs\x18\x0b \x03(\x0b\x32\x1a.blumfeld.replication.Span\x12\x16\n\x0ehigh_watermark\x18\x0c \x01(\x03\"\xaf\x01\n\x05\x43\x61use\x12\x0b\n\x07UNNAMED\x10\x00\x12\x14\n\x10METADATA_DIFFERS\x10\x01\x12\x0c\n\x08\x44IVERGED\x10\x02\x12\x13\n\x0f\x42\x45LOW_LOG_START\x10\x03\x12\x11\n\rEPOCH_EVICTED\x10\x04\x12\x10\n\x0cMISSED_PURGE\x10\x05\x12\x12\n\x0eMISSED_GIVE_UP\x10\x06\x12\x12\n\x0eLEADER_DAMAGED\x10\x07\x12\x13\n\x0f\x41\x42OVE_LOG_START\x10\x08\"\x11\n\x0fReadViewRequest\"\xbc\x01\n\nBrokerView\x12\x11\n\tbroker_id\x18\x01 \x01(\x05\x12\x0f\n\x07wall_ms\x18\x02 \x01(\x03\x12\x17\n\x0fmetadata_offset\x18\x03 \x01(\x03\x12@\n\x08settings\x18\x04 \x03(\x0b\x32..blumfeld.replication.BrokerView.SettingsEntry\x1a/\n\rSettingsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x32\x63\n\x0bReplication\x12T\n\x06\x46ollow\x12#.blumfeld.replication.FollowerFrame\x1a!.blumfeld.replication.LeaderFrame(\x01\x30\x01\x32]\n\x06\x42roker\x12S\n\x08ReadView\x12%.blumfeld.replication.ReadViewRequest\x1a .blumfeld.replication.BrokerViewb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -24,29 +24,29 @@ if _descriptor._USE_C_DESCRIPTORS == False:
   _globals['_BROKERVIEW_SETTINGSENTRY']._options = None
   _globals['_BROKERVIEW_SETTINGSENTRY']._serialized_options = b'8\001'
   _globals['_FOLLOWERFRAME']._serialized_start=65
-  _globals['_FOLLOWERFRAME']._serialized_end=253
-  _globals['_HELLO']._serialized_start=255
-  _globals['_HELLO']._serialized_end=347
-  _globals['_SUBSCRIBE']._serialized_start=350
-  _globals['_SUBSCRIBE']._serialized_end=683
-  _globals['_REMOVALS']._serialized_start=685
-  _globals['_REMOVALS']._serialized_end=784
-  _globals['_SPAN']._serialized_start=786
-  _globals['_SPAN']._serialized_end=857
-  _globals['_LEADERFRAME']._serialized_start=860
-  _globals['_LEADERFRAME']._serialized_end=1022
-  _globals['_REFUSAL']._serialized_start=1025
-  _globals['_REFUSAL']._serialized_end=1567
-  _globals['_REFUSAL_CAUSE']._serialized_start=1392
-  _globals['_REFUSAL_CAUSE']._serialized_end=1567
-  _globals['_READVIEWREQUEST']._serialized_start=1569
-  _globals['_READVIEWREQUEST']._serialized_end=1586
-  _globals['_BROKERVIEW']._serialized_start=1589
-  _globals['_BROKERVIEW']._serialized_end=1777
-  _globals['_BROKERVIEW_SETTINGSENTRY']._serialized_start=1730
-  _globals['_BROKERVIEW_SETTINGSENTRY']._serialized_end=1777
-  _globals['_REPLICATION']._serialized_start=1779
-  _globals['_REPLICATION']._serialized_end=1878
-  _globals['_BROKER']._serialized_start=1880
-  _globals['_BROKER']._serialized_end=1973
+  _globals['_FOLLOWERFRAME']._serialized_end=267
+  _globals['_HELLO']._serialized_start=269
+  _globals['_HELLO']._serialized_end=361
+  _globals['_SUBSCRIBE']._serialized_start=364
+  _globals['_SUBSCRIBE']._serialized_end=697
+  _globals['_REMOVALS']._serialized_start=699
+  _globals['_REMOVALS']._serialized_end=798
+  _globals['_SPAN']._serialized_start=800
+  _globals['_SPAN']._serialized_end=871
+  _globals['_LEADERFRAME']._serialized_start=874
+  _globals['_LEADERFRAME']._serialized_end=1067
+  _globals['_REFUSAL']._serialized_start=1070
+  _globals['_REFUSAL']._serialized_end=1612
+  _globals['_REFUSAL_CAUSE']._serialized_start=1437
+  _globals['_REFUSAL_CAUSE']._serialized_end=1612
+  _globals['_READVIEWREQUEST']._serialized_start=1614
+  _globals['_READVIEWREQUEST']._serialized_end=1631
+  _globals['_BROKERVIEW']._serialized_start=1634
+  _globals['_BROKERVIEW']._serialized_end=1822
+  _globals['_BROKERVIEW_SETTINGSENTRY']._serialized_start=1775
+  _globals['_BROKERVIEW_SETTINGSENTRY']._serialized_end=1822
+  _globals['_REPLICATION']._serialized_start=1824
+  _globals['_REPLICATION']._serialized_end=1923
+  _globals['_BROKER']._serialized_start=1925
+  _globals['_BROKER']._serialized_end=2018
 # @@protoc_insertion_point(module_scope)

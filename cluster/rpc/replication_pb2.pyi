@@ -7,20 +7,22 @@ from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Map
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class FollowerFrame(_message.Message):
-    __slots__ = ("hello", "subscribe", "unsubscribe", "ack_handles", "ack_offsets", "echo")
+    __slots__ = ("hello", "subscribe", "unsubscribe", "ack_handles", "ack_offsets", "echo", "rows")
     HELLO_FIELD_NUMBER: _ClassVar[int]
     SUBSCRIBE_FIELD_NUMBER: _ClassVar[int]
     UNSUBSCRIBE_FIELD_NUMBER: _ClassVar[int]
     ACK_HANDLES_FIELD_NUMBER: _ClassVar[int]
     ACK_OFFSETS_FIELD_NUMBER: _ClassVar[int]
     ECHO_FIELD_NUMBER: _ClassVar[int]
+    ROWS_FIELD_NUMBER: _ClassVar[int]
     hello: Hello
     subscribe: _containers.RepeatedCompositeFieldContainer[Subscribe]
     unsubscribe: _containers.RepeatedScalarFieldContainer[int]
     ack_handles: _containers.RepeatedScalarFieldContainer[int]
     ack_offsets: _containers.RepeatedScalarFieldContainer[int]
     echo: int
-    def __init__(self, hello: _Optional[_Union[Hello, _Mapping]] = ..., subscribe: _Optional[_Iterable[_Union[Subscribe, _Mapping]]] = ..., unsubscribe: _Optional[_Iterable[int]] = ..., ack_handles: _Optional[_Iterable[int]] = ..., ack_offsets: _Optional[_Iterable[int]] = ..., echo: _Optional[int] = ...) -> None: ...
+    rows: bytes
+    def __init__(self, hello: _Optional[_Union[Hello, _Mapping]] = ..., subscribe: _Optional[_Iterable[_Union[Subscribe, _Mapping]]] = ..., unsubscribe: _Optional[_Iterable[int]] = ..., ack_handles: _Optional[_Iterable[int]] = ..., ack_offsets: _Optional[_Iterable[int]] = ..., echo: _Optional[int] = ..., rows: _Optional[bytes] = ...) -> None: ...
 
 class Hello(_message.Message):
     __slots__ = ("broker_id", "broker_epoch", "echoes", "reads_short_frames")
@@ -85,20 +87,24 @@ class Span(_message.Message):
     def __init__(self, leader_epoch: _Optional[int] = ..., first_offset: _Optional[int] = ..., next_offset: _Optional[int] = ...) -> None: ...
 
 class LeaderFrame(_message.Message):
-    __slots__ = ("handles", "high_watermarks", "log_start_offsets", "lengths", "refusals", "echo")
+    __slots__ = ("handles", "high_watermarks", "log_start_offsets", "lengths", "refusals", "echo", "rows", "batches")
     HANDLES_FIELD_NUMBER: _ClassVar[int]
     HIGH_WATERMARKS_FIELD_NUMBER: _ClassVar[int]
     LOG_START_OFFSETS_FIELD_NUMBER: _ClassVar[int]
     LENGTHS_FIELD_NUMBER: _ClassVar[int]
     REFUSALS_FIELD_NUMBER: _ClassVar[int]
     ECHO_FIELD_NUMBER: _ClassVar[int]
+    ROWS_FIELD_NUMBER: _ClassVar[int]
+    BATCHES_FIELD_NUMBER: _ClassVar[int]
     handles: _containers.RepeatedScalarFieldContainer[int]
     high_watermarks: _containers.RepeatedScalarFieldContainer[int]
     log_start_offsets: _containers.RepeatedScalarFieldContainer[int]
     lengths: _containers.RepeatedScalarFieldContainer[int]
     refusals: _containers.RepeatedCompositeFieldContainer[Refusal]
     echo: int
-    def __init__(self, handles: _Optional[_Iterable[int]] = ..., high_watermarks: _Optional[_Iterable[int]] = ..., log_start_offsets: _Optional[_Iterable[int]] = ..., lengths: _Optional[_Iterable[int]] = ..., refusals: _Optional[_Iterable[_Union[Refusal, _Mapping]]] = ..., echo: _Optional[int] = ...) -> None: ...
+    rows: bytes
+    batches: bytes
+    def __init__(self, handles: _Optional[_Iterable[int]] = ..., high_watermarks: _Optional[_Iterable[int]] = ..., log_start_offsets: _Optional[_Iterable[int]] = ..., lengths: _Optional[_Iterable[int]] = ..., refusals: _Optional[_Iterable[_Union[Refusal, _Mapping]]] = ..., echo: _Optional[int] = ..., rows: _Optional[bytes] = ..., batches: _Optional[bytes] = ...) -> None: ...
 
 class Refusal(_message.Message):
     __slots__ = ("handle", "error_code", "diverging", "diverging_epoch", "diverging_end_offset", "log_start_offset", "removals", "producers", "cause", "segment_base_offsets", "epochs", "high_watermark")

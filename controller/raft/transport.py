@@ -29,7 +29,7 @@ from controller.raft.settings import RaftSettings
 from controller.raft.voter import Connected, Disconnected, Event, IncomingStreamClosed, Received
 from controller.raft.voter_set import VoterSet, initial_set
 
-METHOD = "raft.Raft/Stream"
+METHOD = "blumfeld.raft.Raft/Stream"
 
 #: Bytes reserved for a frame's overhead. A single message always fits in a frame.
 _FRAME_RESERVE_BYTES = 1024

@@ -21,7 +21,6 @@ from broker.log.log_dir import check_owner, claim_directory
 from broker.maintenance.disk_watchdog import DiskWatchdog
 from broker.metadata.link.context import RegistrationRefused
 from broker.network.listener import SecurePort
-from broker.replication.frames import FOLLOW_METHOD
 from broker.requests.latencies import RequestLatencies
 from broker.server import BrokerServer, StartRefused
 from cluster.bucket.bucket import Bucket
@@ -35,7 +34,6 @@ from cluster.host.disk import HostDisk
 from cluster.host.rng import SystemRng
 from cluster.host.spawner import TaskSpawner
 from cluster.host.stores import open_bucket
-from cluster.metadata.messages import SESSION, WATCH
 from cluster.net import web
 from cluster.net.identity import CertificateExpiry
 from cluster.net.loop_net import LoopNet
@@ -43,7 +41,6 @@ from cluster.net.port import Port
 from cluster.seams import Net, StoreError
 from cluster.storage import FULL
 from controller.kafka_clients import KafkaClientRefusal
-from controller.raft import transport
 from controller.raft.barrier import StorageCorrupt, StorageFailed
 from controller.server import ControllerServer
 from node.monitoring.channel import Channel
@@ -80,10 +77,6 @@ _M_ARENA_MAX, _M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD = -8, -1, -3
 EXIT_FAIL_STOP = 70
 
 _CLUSTER_ID_POLL_S = 0.1
-
-#: The streams that are handled on the event loop instead of by grpcio, which cannot tell a slow peer from a dead one
-#: because its pings queue behind data.
-_STREAMS = (FOLLOW_METHOD, SESSION, WATCH, transport.METHOD)
 
 
 #: A test hook that wraps a role's network.
@@ -276,9 +269,10 @@ def _build_net(role: str, config: NodeConfig, spawner: TaskSpawner) -> tuple[Loo
     name, auth = f"{role}-{config.node_id}", NodeAuth(config, role)
     for task_name, task in auth.tasks():
         spawner.spawn(task, task_name)
+    new_net = partial(LoopNet, name, security=auth, uses_grpcio=config.uses_grpcio, timeouts=config.timeouts)
     if role == "controller":
-        return LoopNet(name, _STREAMS, security=auth, kafka_clients=KafkaClientRefusal, timeouts=config.timeouts), auth
-    net = LoopNet(name, _STREAMS, security=auth, timeouts=config.timeouts)
+        return new_net(kafka_clients=KafkaClientRefusal), auth
+    net = new_net()
     if (idle_ms := config.properties.integer("connections.max.idle.ms")) > 0:
         net.first_bytes_s = min(net.first_bytes_s, max(idle_ms, config.timeouts.silence_ms) / 1000)
     return net, auth

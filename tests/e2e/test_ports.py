@@ -10,13 +10,8 @@ from pathlib import Path
 import grpc
 import pytest
 
-from broker.metrics.offset_reports import REPORT_OFFSETS
-from broker.replication.frames import FOLLOW_METHOD
-from broker.requests.peers import ASK
-from cluster.metadata.history import QUERY_HISTORY
-from cluster.metadata.messages import PROBE, SESSION, STATUS, SUBMIT, WATCH
+from cluster.net.earlier_paths import EARLIER_PATHS
 from cluster.net.grpc_net import PEER_KEY
-from controller.raft.transport import METHOD as RAFT
 from testkit.local.cluster import CONTROLLER_PORT_OFFSET, HOST
 from tests.e2e.harness import Load, wait_for, write_in_a_transaction
 from tests.e2e.secured import secured_cluster
@@ -24,7 +19,7 @@ from tests.unit.cluster.security.certificate_authority import Authority
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="it finds the sockets of processes in /proc")
 
-METHODS = (ASK, FOLLOW_METHOD, PROBE, QUERY_HISTORY, REPORT_OFFSETS, SESSION, STATUS, SUBMIT, WATCH, RAFT)
+METHODS = [path for declared, earlier in EARLIER_PATHS.items() for path in (declared, earlier)]
 AUTHORITY = Authority()
 NODE = AUTHORITY.issue("kafka")
 MODULE = 'org.apache.kafka.common.security.{} required username="node" password="secret";'

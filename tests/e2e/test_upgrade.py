@@ -1,4 +1,7 @@
-"""A cluster of an earlier release is upgraded node by node under load, with its configuration unchanged."""
+"""A cluster of an earlier release is upgraded node by node under load, with its configuration unchanged.
+
+A cluster of the last release also goes back.
+"""
 
 import os
 import re
@@ -11,7 +14,7 @@ import pytest
 
 from blumfeld.sync import Admin, Producer
 from broker.peer_state.polling import INTERVAL_MS
-from cluster.metadata.releases import CURRENT, RELEASES
+from cluster.metadata.releases import CURRENT, V0_9, V0_10
 from testkit.local.cluster import secure
 from tests.e2e import replay
 from tests.e2e.harness import Load, blumfeld, wait_for, write_in_a_transaction
@@ -20,7 +23,7 @@ from tests.e2e.secured import lay_out
 from tests.e2e.test_testing_page import run
 from tests.e2e.test_voters import served_nodes
 
-LAST_RELEASE = "f6b735bd"
+LAST_RELEASE = "73d47057"
 #: The last release with earlier rules of the controllers, and whose brokers do not exchange their settings.
 FORMAT_6_RELEASE = "7c1be59"
 #: The release that introduced data format 3.
@@ -61,6 +64,18 @@ def extract(release, directory):
 def test_old_and_new_nodes_replicate_and_nothing_is_lost(
     tmp_path_factory, tmp_path, monkeypatch, release, has_certificates
 ):
+    def check_service(node_id):
+        for topic in ("orders", "copies"):
+            cluster.wait_full_isr(topic)
+            # The restarted node leads again, so the nodes of the other release have to reach it.
+            blumfeld("topic", "elect", topic, "--dir", str(tmp_path))
+        assert node_id in {leader for leader, _ in cluster.partitions("orders").values()}
+        write_in_a_transaction(cluster.bootstrap, "copies", 3)
+        with Admin(bootstrap_servers=f"127.0.0.1:{cluster.node(node_id).port}") as admin:
+            assert admin.describe_history(topic="orders")[0].text == "topic orders was created"
+        before = len(load.times)
+        wait_for(lambda: len(load.times) > before + 30 or None, "writes to every partition")
+
     sources = extract(release, tmp_path_factory.mktemp("release"))
     cluster = lay_out(tmp_path, {"PLAINTEXT": "PLAINTEXT", "USERS": "SASL_PLAINTEXT"}, NO_BROKER_CREDENTIALS)
     if has_certificates:
@@ -75,23 +90,21 @@ def test_old_and_new_nodes_replicate_and_nothing_is_lost(
         with Load(cluster.bootstrap, "orders", 3) as load:
             for node_id in (1, 2, 3):
                 run(tmp_path, "sh", "-ec", UPGRADE_NODE.replace("--dir lab", "--dir ."), ID=str(node_id))
-                for topic in ("orders", "copies"):
-                    cluster.wait_full_isr(topic)
-                    # The upgraded node leads again, so old nodes have to reach it.
-                    blumfeld("topic", "elect", topic, "--dir", str(tmp_path))
-                assert node_id in {leader for leader, _ in cluster.partitions("orders").values()}
-                write_in_a_transaction(cluster.bootstrap, "copies", 3)
-                with Admin(bootstrap_servers=f"127.0.0.1:{cluster.node(node_id).port}") as admin:
-                    assert admin.describe_history(topic="orders")[0].text == "topic orders was created"
-                before = len(load.times)
-                wait_for(lambda before=before: len(load.times) > before + 30 or None, "writes to every partition")
+                check_service(node_id)
                 enabled = blumfeld("feature", "update", "kraft.version", "1", "--dir", str(tmp_path), check=False)
                 all_can_change_voters = node_id == 3 or release != STATIC_VOTERS_RELEASE
                 assert (enabled.returncode == 0) == all_can_change_voters, enabled.stderr
             assert "2 voters" in blumfeld("quorum", "remove", "1", "--dir", str(tmp_path)).stdout
             assert "3 voters" in blumfeld("quorum", "add", "1", "--dir", str(tmp_path)).stdout
+            assert cluster.logs().count(OLD_CODE_MARK) == 3, "the restarted nodes run this checkout"
+            for node_id in (1, 2, 3) if release == LAST_RELEASE else ():
+                blumfeld("node", "stop", str(node_id), "--dir", str(tmp_path))
+                with monkeypatch.context() as patched:
+                    patched.setenv("PYTHONPATH", str(sources))
+                    cluster.start(node_id)
+                check_service(node_id)
+                assert cluster.logs().count(OLD_CODE_MARK) == 3 + node_id, "the node has gone back"
         load.check()
-        assert cluster.logs().count(OLD_CODE_MARK) == 3, "the restarted nodes run this checkout"
         assert "Traceback" not in cluster.logs()
     finally:
         blumfeld("down", "--dir", str(tmp_path))
@@ -152,15 +165,15 @@ def test_a_wrong_file_of_the_first_upgraded_broker_deletes_nothing(tmp_path_fact
         assert blumfeld("consume", "orders", "--from", "beginning", "-e", *cluster).stdout.count("order") == 3
 
 
-def test_the_last_release_and_this_one_make_the_same_records_of_one_journal(tmp_path):
-    """The journals have the rules of the last release, as long as one of its controllers remains."""
-    rules = RELEASES[-2].rules
+@pytest.mark.parametrize(("release", "rules"), [("f6b735bd", V0_9.rules), (LAST_RELEASE, V0_10.rules)])
+def test_the_last_release_and_this_one_make_the_same_records_of_one_journal(tmp_path, release, rules):
+    """The journals have the rules of the earlier release, as long as one of its controllers remains."""
     journals = [journal_of_configs(rules), *(random_journal(seed, rules) for seed in range(20))]
     file = tmp_path / "journals"
     file.write_text("".join(" ".join(command.hex() for command in journal) + "\n" for journal in journals))
     earlier = subprocess.run(
         [sys.executable, "-P", replay.__file__, file],
-        env=os.environ | {"PYTHONPATH": str(extract(LAST_RELEASE, tmp_path / "release"))},
+        env=os.environ | {"PYTHONPATH": str(extract(release, tmp_path / "release"))},
         capture_output=True,
         text=True,
         check=True,

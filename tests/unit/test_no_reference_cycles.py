@@ -16,11 +16,11 @@ from broker.security.authorizer import AccessRules
 from cluster.host.jobs import Threads
 from cluster.ids import Endpoint
 from cluster.metadata.history import HistoryQuery
-from cluster.net.loop_net import LoopNet
 from cluster.security.quotas import QuotaEntity, QuotaPart
 from cluster.wire.messages.groups import ListGroupsRequest, ListGroupsResponse
 from controller.history.store import HistorySearch
 from tests.fakes.clocks import ManualClock
+from tests.fakes.open_net import open_net
 from tests.unit.broker.api.rig import turn
 from tests.unit.broker.network.wire_rig import Client, heartbeat
 
@@ -70,7 +70,7 @@ async def the_history_is_searched():
 
 
 async def a_node_disconnects():
-    server, caller = LoopNet("broker-1", ()), LoopNet("broker-2", ["t.T/Talk"])
+    server, caller = open_net("broker-1"), open_net("broker-2")
     server.serve_stream("t.T/Talk", lambda _, stream: stream.send(b"word"))
     stream = await caller.open(await server.start(Endpoint("127.0.0.1", 0)), "t.T/Talk", 60_000)
     await stream.recv()

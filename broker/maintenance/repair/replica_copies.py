@@ -19,9 +19,9 @@ from cluster.metadata.image import MetadataImage
 from cluster.metadata.releases import V0_6
 from cluster.seams import Net, Unavailable, Unreadable
 
-METHOD: Final = "broker.Broker/ReadCopy"
-HISTORY_METHOD: Final = "broker.Broker/ReadHistory"
-REMOVALS_METHOD: Final = "broker.Broker/ReadRemovals"
+METHOD: Final = "blumfeld.broker.Broker/ReadCopy"
+HISTORY_METHOD: Final = "blumfeld.broker.Broker/ReadHistory"
+REMOVALS_METHOD: Final = "blumfeld.broker.Broker/ReadRemovals"
 TIMEOUT_MS: Final = 3000
 #: Topic id, partition, first offset, and the offset after the last.
 _REQUEST: Final = struct.Struct("!16siqq")

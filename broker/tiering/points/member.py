@@ -22,7 +22,7 @@ from cluster.seams import Net, Spawner, Unavailable
 from cluster.security.principals import node
 from cluster.wire.messages.backup import HOLD_COMMITS, HoldCommitsRequest
 
-METHOD: Final = "broker.Broker/RestorePoint"
+METHOD: Final = "blumfeld.broker.Broker/RestorePoint"
 #: The longest that the step `result` waits.
 WAIT_MS: Final = 2000
 

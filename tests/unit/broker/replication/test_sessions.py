@@ -9,11 +9,8 @@ from broker.log.catalog.entry import Span
 from broker.log.file_records import RecordsTruncated
 from broker.quotas.token_bucket import TokenBucket
 from broker.replication.frames import (
+    DECLARED_FRAMING,
     FrameError,
-    decode_follower_frame,
-    decode_leader_frame,
-    encode_frame,
-    encode_leader_header,
 )
 from broker.replication.leader_session import SMALL_FRAME_BYTES, LeaderSession, SessionLimits
 from broker.replication.leadership import ACKS_ALL
@@ -318,10 +315,10 @@ def test_unsubscribing_frees_in_flight_capacity(tmp_path: Path) -> None:
     assert stream.to_follower()
     # A second subscription of the same follower, which has to wait until the first one's bytes are acknowledged.
     again = Subscribe(handle=2, topic_id=TOPIC_ID, partition=0, leader_epoch=1, end_offset=0, last_epoch=-1)
-    stream.leader_session.on_frame(FollowerFrame(subscribe=[again]), now_ms=1)
+    stream.leader_session.receive(FollowerFrame(subscribe=[again]).SerializeToString(), now_ms=1)
     assert not stream.to_follower()
     stream.leader_awake = False
-    stream.leader_session.on_frame(FollowerFrame(unsubscribe=[1]), now_ms=1)
+    stream.leader_session.receive(FollowerFrame(unsubscribe=[1]).SerializeToString(), now_ms=1)
     assert stream.leader_awake
     assert stream.to_follower()
 
@@ -332,7 +329,7 @@ def test_a_follower_that_unsubscribes_counts_as_disconnected(tmp_path: Path) -> 
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     stream.pump()
     leader.on_image(image(1, 1, isr=(1,), partition_epoch=1), now_ms=0)
-    stream.leader_session.on_frame(FollowerFrame(unsubscribe=[1]), now_ms=1)
+    stream.leader_session.receive(FollowerFrame(unsubscribe=[1]).SerializeToString(), now_ms=1)
     assert not leader.leading().is_idle(1 + DISCONNECTED_MS)
     assert leader.leading().is_idle(2 + DISCONNECTED_MS)
 
@@ -350,7 +347,7 @@ def test_a_follower_does_not_truncate_without_a_valid_truncation_point(tmp_path:
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     stream.pump()
     with pytest.raises(FrameError):
-        stream.follower_session.on_frame(encode_frame(LeaderFrame(refusals=[refusal])))
+        stream.follower_session.on_frame(LeaderFrame(refusals=[refusal]).SerializeToString())
     assert content(follower) == content(leader)
 
 
@@ -429,7 +426,7 @@ def test_a_leader_that_steps_down_ends_its_subscriptions(tmp_path: Path) -> None
     leader.on_image(image(2, 2, isr=(1, 2), partition_epoch=1), now_ms=1)
     frame = stream.leader_frame()
     assert frame is not None
-    header, _ = decode_leader_frame(frame)
+    header, _ = DECLARED_FRAMING.decode_leader(frame)
     assert [refusal.error_code for refusal in header.refusals] == [ErrorCode.NOT_LEADER_OR_FOLLOWER]
     assert not leader.watchers
 
@@ -484,25 +481,26 @@ def test_an_ack_of_unsent_records_ends_the_stream(tmp_path: Path) -> None:
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     stream.pump()
     with pytest.raises(FrameError):
-        stream.leader_session.on_frame(FollowerFrame(ack_handles=[1], ack_offsets=[5]), now_ms=1)
+        stream.leader_session.receive(FollowerFrame(ack_handles=[1], ack_offsets=[5]).SerializeToString(), now_ms=1)
     assert leader.high_watermark == 0
 
 
 @pytest.mark.parametrize(
     "frame",
     [
-        b"",
         b"\x00\x00\x00",
         b"\x00\x00\x00\x05abc",
         b"\xff\xff\xff\xff",
         b"\x00\x00\x00\x03\xff\xff\xff",
-        encode_frame(LeaderFrame(handles=[1])),
-        encode_frame(LeaderFrame(handles=[1], high_watermarks=[0], log_start_offsets=[0], lengths=[9]), [b"short"]),
+        LeaderFrame(handles=[1]).SerializeToString(),
+        LeaderFrame(
+            handles=[1], high_watermarks=[0], log_start_offsets=[0], lengths=[9], batches=b"short"
+        ).SerializeToString(),
     ],
 )
 def test_malformed_frames_are_rejected(frame: bytes) -> None:
     with pytest.raises(FrameError):
-        decode_leader_frame(frame)
+        DECLARED_FRAMING.decode_leader(frame)
 
 
 @pytest.mark.parametrize("frames_before", [0, 1])
@@ -531,13 +529,14 @@ def test_a_subscription_with_impossible_offsets_ends_the_stream(tmp_path: Path) 
     stream = Stream(leader, follower, leader_id=1, follower_id=2)
     bad = Subscribe(handle=1, topic_id=TOPIC_ID, partition=0, leader_epoch=1, end_offset=0, acked_offset=3)
     with pytest.raises(FrameError):
-        stream.leader_session.on_frame(FollowerFrame(subscribe=[bad]), now_ms=0)
+        stream.leader_session.receive(FollowerFrame(subscribe=[bad]).SerializeToString(), now_ms=0)
     with pytest.raises(FrameError):
-        decode_follower_frame(encode_frame(FollowerFrame(ack_handles=[1])))
+        DECLARED_FRAMING.decode_follower(FollowerFrame(ack_handles=[1]).SerializeToString())
 
 
 def test_a_follower_that_keeps_sending_without_reading_loses_its_stream() -> None:
     session = LeaderSession(
+        framing=DECLARED_FRAMING,
         broker_id=2,
         broker_epoch=102,
         find=lambda key: None,
@@ -551,7 +550,9 @@ def test_a_follower_that_keeps_sending_without_reading_loses_its_stream() -> Non
     )
 
     def ask(handle: int) -> None:
-        session.on_frame(FollowerFrame(subscribe=[Subscribe(handle=handle, topic_id=b"x" * 16)]), now_ms=0)
+        session.receive(
+            FollowerFrame(subscribe=[Subscribe(handle=handle, topic_id=b"x" * 16)]).SerializeToString(), now_ms=0
+        )
 
     for handle in range(11):
         ask(handle)
@@ -619,9 +620,9 @@ def test_a_follower_understands_a_leader_that_names_no_cause(tmp_path, history):
         leader.delete_records(3)
     stream = Stream(leader, follower, leader_id=1, follower_id=2).follow()
     stream.to_leader()
-    header, _ = decode_leader_frame(stream.leader_frame())
+    header, _ = DECLARED_FRAMING.decode_leader(stream.leader_frame())
     header.refusals[0].ClearField("cause")
-    stream.follower_session.on_frame(encode_leader_header(header, []))
+    stream.follower_session.on_frame(DECLARED_FRAMING.encode_leader(header, []))
     stream.pump()
     assert content(follower) == content(leader)
 

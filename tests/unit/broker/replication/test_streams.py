@@ -7,7 +7,10 @@ import pytest
 
 from broker.replication.flusher import Flusher
 from broker.replication.follower_streams import FollowerStreams
-from broker.replication.frames import FOLLOW_METHOD, decode_follower_frame, decode_leader_frame, encode_frame
+from broker.replication.frames import (
+    DECLARED_FRAMING,
+    FOLLOW_METHOD,
+)
 from broker.replication.leader_session import SessionLimits
 from broker.replication.leader_streams import HIGH_WATERMARK_DELAY_MS, OFFSETS_DELAY_MS, LeaderStreams
 from broker.replication.partition import Partition
@@ -74,7 +77,7 @@ def test_a_send_failure_is_not_ignored(tmp_path: Path) -> None:
         leader_streams(net, spawner, partition)
         subscribe = Subscribe(handle=1, topic_id=TOPIC_ID, leader_epoch=1, last_epoch=-1)
         hello = FollowerFrame(hello=Hello(broker_id=2, broker_epoch=102), subscribe=[subscribe])
-        stream = NarrowStream(encode_frame(hello))
+        stream = NarrowStream(hello.SerializeToString())
         spawner.spawn(net.serve(FOLLOW_METHOD, "broker-2", stream), "serve")
         await asyncio.sleep(1)
         assert [str(failure) for failure in spawner.failures] == ["the message is too long"]
@@ -91,18 +94,20 @@ class RecordingStream(Stream):
         subscribe = Subscribe(handle=1, topic_id=TOPIC_ID, leader_epoch=1, last_epoch=-1)
         hello = FollowerFrame(hello=Hello(broker_id=2, broker_epoch=102), subscribe=[subscribe])
         self._frames: asyncio.Queue[bytes] = asyncio.Queue()
-        self._frames.put_nowait(encode_frame(hello))
+        self._frames.put_nowait(hello.SerializeToString())
         self._records = 0
         #: (ms, high watermark, whether a record came with it)
         self.received_frames: list[tuple[float, int, bool]] = []
 
     async def send(self, message: bytes) -> None:
-        _, parts = decode_leader_frame(message)
+        _, parts = DECLARED_FRAMING.decode_leader(message)
         for handle, high_watermark, _, batches in parts:
             self.received_frames.append((asyncio.get_running_loop().time() * 1000, high_watermark, len(batches) > 0))
             if len(batches):
                 self._records += 1
-                self._frames.put_nowait(encode_frame(FollowerFrame(ack_handles=[handle], ack_offsets=[self._records])))
+                self._frames.put_nowait(
+                    FollowerFrame(ack_handles=[handle], ack_offsets=[self._records]).SerializeToString()
+                )
 
     async def recv(self) -> bytes:
         return await self._frames.get()
@@ -148,7 +153,7 @@ def test_a_reregistered_broker_sends_its_new_epoch_to_its_leaders(tmp_path: Path
         received: asyncio.Queue[int] = asyncio.Queue()
 
         async def serve(peer: str, stream: Stream) -> None:
-            received.put_nowait(decode_follower_frame(await stream.recv()).hello.broker_epoch)
+            received.put_nowait(FollowerFrame.FromString(await stream.recv()).hello.broker_epoch)
             await stream.recv()
 
         leader.serve_stream(FOLLOW_METHOD, serve)
@@ -191,7 +196,7 @@ def test_an_invariant_violation_ends_the_process_and_not_only_the_stream(tmp_pat
         hello = FollowerFrame(
             hello=Hello(broker_id=2, broker_epoch=102), subscribe=[Subscribe(handle=1, topic_id=TOPIC_ID)]
         )
-        await net.serve(FOLLOW_METHOD, "broker-2", NarrowStream(encode_frame(hello)))
+        await net.serve(FOLLOW_METHOD, "broker-2", NarrowStream(hello.SerializeToString()))
         await asyncio.sleep(1)
         assert [str(failure) for failure in spawner.failures] == ["a rule is broken"]
 
@@ -218,7 +223,7 @@ def test_a_slow_disk_delays_acks_only_for_topics_that_require_a_sync(tmp_path: P
         acknowledged: asyncio.Queue[tuple[int, int]] = asyncio.Queue()
 
         async def serve(peer: str, stream: Stream) -> None:
-            subscribed = list(decode_follower_frame(await stream.recv()).subscribe)
+            subscribed = list(FollowerFrame.FromString(await stream.recv()).subscribe)
             for offset in range(3):
                 data = records("a")
                 batch.stamp(data, offset, 1)
@@ -228,8 +233,9 @@ def test_a_slow_disk_delays_acks_only_for_topics_that_require_a_sync(tmp_path: P
                     log_start_offsets=[0, 0],
                     lengths=[len(data), len(data)],
                 )
-                await stream.send(encode_frame(header, (data, data)))
-                frame = decode_follower_frame(await stream.recv())
+                header.batches = bytes(data) * 2
+                await stream.send(header.SerializeToString())
+                frame = FollowerFrame.FromString(await stream.recv())
                 for entry in zip(frame.ack_handles, frame.ack_offsets, strict=True):
                     acknowledged.put_nowait(entry)
             await stream.recv()

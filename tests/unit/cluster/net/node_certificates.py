@@ -41,4 +41,4 @@ def tls_node(name: str, stores: CertificateStores, node_id: int | None = None) -
         "ssl.keystore.location": str(key_file(stores)),
         "ssl.truststore.location": str(trust_file(stores)),
     }
-    return LoopNet(name, (), security=NodeAuth(node_config(BrokerProperties.of(values)), role))
+    return LoopNet(name, security=NodeAuth(node_config(BrokerProperties.of(values)), role))

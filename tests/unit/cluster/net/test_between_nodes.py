@@ -22,6 +22,7 @@ from cluster.net.loop_net import LoopNet
 from cluster.seams import Net, Stream, StreamBroken, Unavailable
 from testkit.local import certificate_authority
 from tests.fakes.grpc_peer import GrpcPeer
+from tests.fakes.open_net import open_net
 from tests.unit.cluster.net.node_certificates import files_of, key_file, tls_node
 
 CALL_TIMEOUT_MS = 10_000
@@ -56,8 +57,8 @@ def test_a_proxy_in_the_environment_is_not_used(monkeypatch: pytest.MonkeyPatch)
         monkeypatch.delenv(name, raising=False)
 
     async def main() -> None:
-        client = LoopNet("broker-2", ())
-        async with serving(LoopNet("broker-1", ())) as endpoint:
+        client = open_net("broker-2")
+        async with serving(open_net("broker-1")) as endpoint:
             assert await client.call(endpoint, "t.T/Echo", b"x", CALL_TIMEOUT_MS) == b"x"
             await client.stop()
 
@@ -77,7 +78,7 @@ def test_nodes_connect_over_a_high_latency_link(tmp_path: Path, tls: bool) -> No
     async def main() -> None:
         files = files_of(tmp_path, 1, 2)
         server, client = (
-            tls_node(f"broker-{node}", files[node]) if tls else LoopNet(f"broker-{node}", ()) for node in (1, 2)
+            tls_node(f"broker-{node}", files[node]) if tls else open_net(f"broker-{node}") for node in (1, 2)
         )
         async with serving(server) as endpoint:
             carriers: list[asyncio.Task[None]] = []
@@ -102,8 +103,8 @@ def test_nodes_connect_over_a_high_latency_link(tmp_path: Path, tls: bool) -> No
 @pytest.mark.parametrize(("listens", "dialled"), [("", "::1"), ("", "127.0.0.1"), ("::", "::1"), ("::1", "::1")])
 def test_nodes_connect_over_ipv6_and_dual_stack_listeners(listens: str, dialled: str) -> None:
     async def main() -> None:
-        client = LoopNet("broker-2", ())
-        async with serving(LoopNet("broker-1", ()), listens) as endpoint:
+        client = open_net("broker-2")
+        async with serving(open_net("broker-1"), listens) as endpoint:
             assert await client.call(Endpoint(dialled, endpoint.port), "t.T/Echo", b"x", CALL_TIMEOUT_MS) == b"x"
             await client.stop()
 
@@ -115,6 +116,7 @@ STOP_WHILE_ASKED = """
 import asyncio
 from cluster.ids import Endpoint
 from cluster.net.loop_net import LoopNet
+from tests.fakes.open_net import open_net
 
 async def main():
     asked = asyncio.Semaphore(0)
@@ -124,7 +126,7 @@ async def main():
         await asyncio.sleep(60)
         return request
 
-    server, client = LoopNet("broker-1", ()), LoopNet("broker-2", ())
+    server, client = open_net("broker-1"), open_net("broker-2")
     server.serve_call("t.T/Think", think)
     endpoint = await server.start(Endpoint("127.0.0.1", 0))
     for _ in range(20):

@@ -18,6 +18,7 @@ from cluster.net.identity import authenticates
 from cluster.net.loop_net import LoopNet
 from cluster.seams import Stream, Unavailable
 from testkit.local import certificate_authority
+from tests.fakes.open_net import open_net
 from tests.unit.cluster.net.node_certificates import files_of, key_file, tls_node, trust_file
 
 ANY_PORT = Endpoint("127.0.0.1", 0)
@@ -76,7 +77,7 @@ def test_a_server_certificate_from_another_ca_is_rejected(tmp_path: Path) -> Non
 
 
 def test_a_plaintext_client_is_rejected(tmp_path: Path) -> None:
-    refusal = _refusal(tls_node("broker-1", files_of(tmp_path, 1)[1]), LoopNet("broker-2", ()))
+    refusal = _refusal(tls_node("broker-1", files_of(tmp_path, 1)[1]), open_net("broker-2"))
     assert "this node expects SSL from other nodes" in refusal
 
 

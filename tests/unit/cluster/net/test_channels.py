@@ -8,8 +8,8 @@ import grpc.aio
 from cluster.ids import Endpoint
 from cluster.net.channels import IDLE_S, Channels
 from cluster.net.grpc_net import GrpcNet
-from cluster.net.loop_net import LoopNet
 from cluster.seams import Stream, StreamBroken
+from tests.fakes.open_net import open_net
 from tests.fakes.virtual_loop import run
 
 
@@ -59,7 +59,7 @@ def test_a_connection_is_closed_only_after_a_time_without_use():
 
 def test_a_connection_is_in_use_while_it_has_streams_or_calls() -> None:
     async def scenario() -> None:
-        server, client = LoopNet("broker-1", ()), GrpcNet("broker-2")
+        server, client = open_net("broker-1"), GrpcNet("broker-2")
 
         async def hold(peer: str, stream: Stream) -> None:
             try:

@@ -70,3 +70,11 @@ def test_aborting_and_exiting_a_stream_wakes_its_receiver_once() -> None:
             await receiver
 
     asyncio.run(scenario())
+
+
+def test_a_task_that_nobody_has_cancelled_sees_a_cancelled_call_as_a_broken_stream():
+    async def cancelled(*_):
+        raise asyncio.CancelledError
+
+    with pytest.raises(StreamBroken):
+        asyncio.run(GrpcStream(cancelled, cancelled, lambda: None).recv())

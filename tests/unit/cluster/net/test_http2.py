@@ -15,9 +15,9 @@ from cluster.ids import Endpoint
 from cluster.net import http2, loop_net
 from cluster.net.header_codec import Headers
 from cluster.net.http2 import Http2Connection, Http2Stream
-from cluster.net.loop_net import LoopNet
 from cluster.seams import StreamBroken, Unavailable
 from cluster.timeouts import DEFAULT_TIMEOUTS, PING_MS
+from tests.fakes.open_net import open_net
 
 REQUEST = ((":method", "POST"), (":path", "/t.T/Talk"))
 
@@ -296,7 +296,7 @@ def test_cancelling_just_as_the_connection_is_made_leaks_nothing(monkeypatch) ->
 
     async def scenario() -> None:
         asyncio.get_running_loop().set_exception_handler(lambda _, context: complaints.append(context))
-        server, client = (LoopNet(name, ("t.T/Talk",)) for name in ("broker-1", "broker-2"))
+        server, client = (open_net(name) for name in ("broker-1", "broker-2"))
         peer = await server.start(Endpoint("127.0.0.1", 0))
         opening = asyncio.ensure_future(client.open(peer, "t.T/Talk", 10_000))
 
@@ -325,7 +325,7 @@ def test_a_disconnect_before_the_greeting_runs_no_handler_and_logs_no_error(capl
         handled.append(peer)
 
     async def scenario() -> None:
-        server = LoopNet("broker-1", ())
+        server = open_net("broker-1")
         server.serve_stream("t.T/Talk", handler)
         endpoint = await server.start(Endpoint("127.0.0.1", 0))
         reader, writer = await asyncio.open_connection(endpoint.host, endpoint.port)
@@ -353,7 +353,7 @@ def test_a_stream_closed_before_its_handler_starts_is_not_an_error() -> None:
         handled.append(peer)
 
     async def scenario() -> None:
-        server, client = (LoopNet(name, ("t.T/Talk",)) for name in ("broker-1", "broker-2"))
+        server, client = (open_net(name) for name in ("broker-1", "broker-2"))
         server.serve_stream("t.T/Talk", handler)
         on_open = server.on_open
         begun: asyncio.Future[asyncio.Task[None]] = asyncio.get_running_loop().create_future()
@@ -385,7 +385,7 @@ def test_an_oversized_response_is_rejected_with_a_clear_error(monkeypatch) -> No
         return request * 2
 
     async def scenario() -> None:
-        server, client = (LoopNet(name, ()) for name in ("broker-1", "broker-2"))
+        server, client = (open_net(name) for name in ("broker-1", "broker-2"))
         server.serve_call("t.T/Double", double)
         peer = await server.start(Endpoint("127.0.0.1", 0))
         assert await client.call(peer, "t.T/Double", bytes(500), 10_000) == bytes(1000)

@@ -14,6 +14,7 @@ from cluster.ids import Endpoint
 from cluster.net.loop_net import LoopNet
 from cluster.seams import Net, Refused, Stream, StreamBroken, Unavailable
 from tests.fakes.grpc_peer import GrpcPeer
+from tests.fakes.open_net import open_net
 from tests.sim.loop import SimLoop
 from tests.sim.net import SimNet
 from tests.sim.wire import Network
@@ -43,7 +44,7 @@ def _run_over_grpc(scenario: Scenario) -> None:
 
 
 def _on_loop(name: str) -> LoopNet:
-    return LoopNet(name, ("t.T/Double", "t.T/Listen", "t.T/Short", "t.T/Long", "t.T/Talk"))
+    return open_net(name)
 
 
 def _run_on_loop(scenario: Scenario) -> None:

@@ -11,9 +11,9 @@ import uvloop
 from cluster.ids import Endpoint
 from cluster.net import port as port_module
 from cluster.net.grpc_net import GrpcNet
-from cluster.net.loop_net import LoopNet
 from cluster.net.port import Port
 from cluster.timeouts import Timeouts
+from tests.fakes.open_net import open_net
 from tests.unit.cluster.net.test_tls_port import FakeHandshakeObserver
 
 
@@ -27,7 +27,7 @@ async def shared_port(host="127.0.0.1"):
     async def echo(_, request):
         return request
 
-    server, caller, clients = LoopNet("broker-1", ()), GrpcNet("broker-2"), FakeHandshakeObserver()
+    server, caller, clients = open_net("broker-1"), GrpcNet("broker-2"), FakeHandshakeObserver()
     server.serve_call("t.T/Echo", echo)
     port = Port("PLAINTEXT", server)
     number = await port.bind(Endpoint(host, 0), 10)

@@ -7,8 +7,8 @@ import pytest
 
 from cluster.ids import Endpoint
 from cluster.net import channels, dialer
-from cluster.net.loop_net import LoopNet
 from cluster.seams import Unavailable
+from tests.fakes.open_net import open_net
 from tests.unit.cluster.net.node_certificates import files_of, tls_node
 
 TIMEOUT_MS = 10_000
@@ -21,7 +21,7 @@ class Site:
         # All certificates are valid for this host, so TLS alone accepts any node.
         files = files_of(directory, 1, 2)
         self.nets = [
-            tls_node(name, files[int(name[-1])]) if way == "tls" else LoopNet(name, ["t.T/Talk"] * (way == "loop"))
+            tls_node(name, files[int(name[-1])]) if way == "tls" else open_net(name, uses_grpcio=way != "loop")
             for name in ("broker-1", "broker-2", "controller-1")
         ]
         self.exits, self.ports, self.target = AsyncExitStack(), {}, 2

@@ -8,8 +8,8 @@ import pytest
 
 from cluster.ids import Endpoint
 from cluster.net.grpc_net import GrpcNet
-from cluster.net.loop_net import LoopNet
 from cluster.seams import StreamBroken
+from tests.fakes.open_net import open_net
 
 METHOD = "t.T/Talk"
 DELAY_S = 0.1
@@ -18,7 +18,7 @@ FROZEN_S = 30
 
 
 def on_loop(name):
-    return LoopNet(name, (METHOD,))
+    return open_net(name)
 
 
 @asynccontextmanager

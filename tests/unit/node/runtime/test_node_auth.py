@@ -2,7 +2,7 @@
 
 import asyncio
 import ssl
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager, nullcontext, suppress
 from dataclasses import replace
 
 import pytest
@@ -10,19 +10,23 @@ import uvloop
 
 from cluster.config.node import node_config
 from cluster.config.properties import BrokerProperties
+from cluster.config.values import ConfigError
 from cluster.ids import Endpoint
 from cluster.metadata.image import BrokerImage, MetadataImage
 from cluster.metadata.messages import PROBE
 from cluster.metadata.releases import V0_1, V0_3
 from cluster.net import loop_net
+from cluster.net.earlier_paths import EARLIER_PATHS
 from cluster.net.grpc_net import GrpcNet
 from cluster.net.http2 import PREFACE
 from cluster.net.loop_net import LoopNet
+from cluster.net.node_security import LOGIN_METHOD
 from cluster.seams import StreamBroken, Unavailable
 from cluster.security.acls import Acl, AclOperation, AclResourceType, PatternType, Permission
 from cluster.security.scram import ScramMechanism, credential, salted_password
 from cluster.timeouts import Timeouts
 from node.runtime.node_auth import NodeAuth
+from tests.unit.cluster.net.test_declared_calls import DECLARED
 from tests.unit.cluster.security.certificate_authority import Authority
 
 ECHO, TALK = "t.T/Echo", "t.T/Talk"
@@ -79,10 +83,11 @@ class Cluster:
         role, _, node_id = name.partition("-")
         base = {"node.id": node_id, "listeners": "IN://127.0.0.1:1,CONTROLLER://127.0.0.1:2"}
         base["listener.security.protocol.map"] = "IN:PLAINTEXT"
-        auth = NodeAuth(node_config(BrokerProperties.of(base | values)), role)
+        config = node_config(BrokerProperties.of(base | values))
+        auth = NodeAuth(config, role)
         if knows_metadata:
             auth.image = lambda: self.image
-        self.nets.append(LoopNet(name, (), security=auth))
+        self.nets.append(LoopNet(name, security=auth, uses_grpcio=config.uses_grpcio))
         return self.nets[-1]
 
     def stranger(self, name="broker-2"):
@@ -154,6 +159,48 @@ def test_nodes_are_accepted_and_unauthenticated_callers_are_rejected(values):
                 assert await cluster.refusal(cluster.node("broker-2", {}, knows_metadata=False), method)
 
     run(scenario)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("name", SECURED)
+def test_both_paths_of_every_call_admit_the_same_callers(name, monkeypatch):
+    methods = DECLARED.keys() - {LOGIN_METHOD}
+
+    async def echo(_, request):
+        return request
+
+    async def scenario(paths):
+        async def admitted(caller):
+            calls = (caller.call(cluster.endpoint, each, b"x", CALL_TIMEOUT_MS) for each in methods)
+            results = await asyncio.gather(*calls, return_exceptions=True)
+            return {method for method, result in zip(methods, results, strict=True) if result == b"x"}
+
+        for module in ("loop_net", "grpc_net"):
+            monkeypatch.setattr(f"cluster.net.{module}.first_path", lambda method, **_: paths.get(method, method))
+        async with serving(SECURED[name]) as cluster:
+            for method in methods:
+                cluster.nets[0].serve_call(method, echo)
+            assert await admitted(cluster.node("broker-2", SECURED[name])) == methods
+            assert await admitted(cluster.node("controller-9", {})) == (methods if "key" in name else {PROBE})
+            assert await admitted(cluster.stranger()) == set()
+            if name in ("plain", "scram"):
+                wrong = SECURED[name] | login("PLAIN" if name == "plain" else "SCRAM-SHA-512", password="guess")
+                assert await admitted(cluster.node("broker-2", wrong)) == set()
+
+    run(lambda: scenario({}))
+    run(lambda: scenario(EARLIER_PATHS))
+
+
+@pytest.mark.parametrize("name", SECURED)
+def test_grpcio_presents_the_key_and_is_refused_where_nodes_log_in(name):
+    values = SECURED[name] | {"blumfeld.node.transport": "grpcio"}
+
+    async def scenario():
+        async with serving(values) as cluster:
+            assert await cluster.refusal(cluster.node("broker-2", values)) is None
+
+    with nullcontext() if "key" in name else pytest.raises(ConfigError, match="grpcio needs PLAINTEXT"):
+        run(scenario)
 
 
 @pytest.mark.parametrize("name", ["plain", "scram", "sasl-ssl", "ssl"])

@@ -58,7 +58,7 @@ from cluster.config.node import node_config
 from cluster.config.properties import BrokerProperties
 from cluster.ids import Endpoint
 from cluster.net.grpc_net import GrpcNet
-from cluster.net.loop_net import LoopNet
+from tests.fakes.open_net import open_net
 from node.runtime import roles
 from tests.unit.broker.network.wire_rig import Client, heartbeat, list_groups
 
@@ -84,7 +84,7 @@ async def timer():
     asyncio.get_running_loop().call_soon(fail)
 
 async def call_of_a_node():
-    server, caller = LoopNet("broker-1", ()), GrpcNet("broker-2")
+    server, caller = open_net("broker-1"), GrpcNet("broker-2")
     server.serve_call("t.T/Fail", fail_later)
     address = await server.start(Endpoint("127.0.0.1", 0))
     await asyncio.gather(caller.call(address, "t.T/Fail", b"", 30_000), return_exceptions=True)

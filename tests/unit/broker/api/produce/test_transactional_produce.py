@@ -130,7 +130,9 @@ def test_no_batch_overtakes_one_rejected_with_concurrent_transactions(broker: Br
     waiting = broker.ask_later(request(0), 12)
     broker.txn_verifier.answer(ErrorCode.CONCURRENT_TRANSACTIONS)
     assert codes(waiting) == [ErrorCode.CONCURRENT_TRANSACTIONS]
-    assert only(broker.ask(request(1), 12)).error_code == ErrorCode.CONCURRENT_TRANSACTIONS
+    later = broker.ask_later(request(1), 12)
+    broker.txn_verifier.answer()
+    assert codes(later) == [ErrorCode.NOT_ENOUGH_REPLICAS]
     again = [broker.ask_later(request(sequence), 12) for sequence in (0, 1)]
     broker.txn_verifier.answer()
     assert codes(*again) == [ErrorCode.NONE] * 2

@@ -1,0 +1,8 @@
+"""The real `Net` without any check of its callers."""
+
+from cluster.net.loop_net import LoopNet
+from cluster.net.node_security import NoSecurity
+
+
+def open_net(name, *, uses_grpcio=False):
+    return LoopNet(name, security=NoSecurity(), uses_grpcio=uses_grpcio)

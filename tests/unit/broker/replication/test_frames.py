@@ -1,0 +1,107 @@
+"""Frames are the declared protobuf messages, and those of earlier releases keep their layout."""
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from broker.replication import frames
+from broker.replication.earlier_frames import EARLIER_FRAMING
+from broker.replication.frames import DECLARED_FRAMING, FrameError
+from broker.replication.leadership import ACKS_ALL
+from cluster.rpc.replication_pb2 import FollowerFrame, LeaderFrame
+from tests.unit.broker.replication.rig import WALL_MS, Stream, content, image, records, replica
+
+HANDLES = st.integers(0, 2**32 - 1)
+OFFSETS = st.integers(-(2**63), 2**63 - 1)
+PARTS = st.lists(st.tuples(HANDLES, OFFSETS, OFFSETS, st.binary(max_size=60)), max_size=8)
+ACKNOWLEDGEMENTS = st.dictionaries(HANDLES, OFFSETS, max_size=14)
+both_framings = pytest.mark.parametrize("framing", [DECLARED_FRAMING, EARLIER_FRAMING], ids=["declared", "earlier"])
+
+
+def leader_frame(framing, parts, message=None):
+    rows = [(*numbers, len(batches)) for *numbers, batches in parts]
+    return framing.encode_leader(message, rows) + b"".join(part[-1] for part in parts)
+
+
+def test_the_earlier_layout_is_that_of_the_releases():
+    assert leader_frame(EARLIER_FRAMING, [(1, 2, 3, b"\xab")]) == bytes.fromhex(
+        "80000001 00000001 0000000000000002 0000000000000003 00000001 ab"
+    )
+    assert EARLIER_FRAMING.encode_follower(None, {1: 2}) == bytes.fromhex("80000001 00000001 0000000000000002")
+    assert EARLIER_FRAMING.encode_follower(FollowerFrame(echo=1), {}) == bytes.fromhex("00000002 3001")
+
+
+@both_framings
+@given(parts=PARTS, offsets=ACKNOWLEDGEMENTS, is_short=st.booleans())
+def test_frames_round_trip(framing, parts, offsets, is_short):
+    message, decoded = framing.decode_leader(leader_frame(framing, parts, None if is_short else LeaderFrame()))
+    assert (message is None, decoded) == (is_short, parts)
+    message, decoded = framing.decode_follower(framing.encode_follower(None if is_short else FollowerFrame(), offsets))
+    assert (message is None, decoded) == (is_short, list(offsets.items()))
+
+
+def read_by_library(kind, frame):
+    message = frames.parse(kind, frame)
+    if kind is FollowerFrame:
+        return frames.acknowledgements_in(message)
+    return frames.with_batches(frames.rows_in(message), memoryview(message.batches))
+
+
+def outcome(read, *arguments):
+    try:
+        return read(*arguments)
+    except FrameError:
+        return None
+
+
+@given(PARTS, ACKNOWLEDGEMENTS, st.integers(0, 300), st.integers(0, 3), st.binary(max_size=3))
+def test_a_frame_with_any_change_is_read_as_the_library_reads_it(parts, offsets, at, removed, added):
+    for kind, decode, frame in (
+        (LeaderFrame, DECLARED_FRAMING.decode_leader, leader_frame(DECLARED_FRAMING, parts)),
+        (FollowerFrame, DECLARED_FRAMING.decode_follower, DECLARED_FRAMING.encode_follower(None, offsets)),
+    ):
+        for each in (frame, frame + kind(echo=1).SerializeToString(), frame[:at] + added + frame[at + removed :]):
+            ours = outcome(decode, each)
+            assert (ours and ours[1]) == outcome(read_by_library, kind, each)
+
+
+@given(PARTS, ACKNOWLEDGEMENTS)
+def test_an_earlier_frame_with_too_few_or_too_many_bytes_is_refused(parts, offsets):
+    for frame, decode in (
+        (leader_frame(EARLIER_FRAMING, parts), EARLIER_FRAMING.decode_leader),
+        (EARLIER_FRAMING.encode_follower(None, offsets), EARLIER_FRAMING.decode_follower),
+    ):
+        for wrong in (frame + b"\0", *(frame[:end] for end in range(len(frame)))):
+            assert outcome(decode, wrong) is None
+
+
+@given(st.integers(0, 3) | st.integers(0, 2**31 - 1), st.binary(max_size=80))
+def test_random_bytes_of_an_earlier_frame_are_rejected_or_decoded_completely(count, noise):
+    for decode in (EARLIER_FRAMING.decode_leader, EARLIER_FRAMING.decode_follower):
+        decoded = outcome(decode, (1 << 31 | count).to_bytes(4) + noise)
+        assert decoded is None or len(decoded[1]) == count
+
+
+@both_framings
+@pytest.mark.parametrize("both_know_them", [True, False])
+def test_short_frames_are_sent_only_if_both_sides_support_them(tmp_path, framing, both_know_them):
+    """A follower of an earlier release does not offer short frames, and a leader of an earlier release ignores the
+    offer.
+    """
+    leader, follower = replica(tmp_path, 1), replica(tmp_path, 2)
+    for partition in (leader, follower):
+        partition.on_image(image(1, 1, isr=(1, 2)), now_ms=0)
+    stream = Stream(leader, follower, leader_id=1, follower_id=2, framing=framing).follow()
+    first, _ = framing.decode_follower(stream.follower_session.next_frame())
+    first.hello.reads_short_frames &= both_know_them
+    stream.leader_session.receive(framing.encode_follower(first, {}), now_ms=0)
+
+    leader.leading().append(records("a", "b"), ACKS_ALL, WALL_MS)
+    sent = stream.leader_frame()
+    stream.follower_session.on_frame(sent)
+    response = stream.follower_session.next_frame()
+    stream.leader_session.receive(response, now_ms=1)
+
+    assert (framing.decode_leader(sent)[0] is None) == (framing.decode_follower(response)[0] is None) == both_know_them
+    assert leader.high_watermark == 2
+    assert content(follower) == content(leader)
