@@ -47,7 +47,7 @@ class ControllerLink:
         is_short_of_space: Callable[[], bool],
         unreachable_brokers: Callable[[], tuple[int, ...]] = tuple,
         stalled_followers: Callable[[], tuple[int, ...]] = tuple,
-        lease: Lease | None = None,
+        lease: Lease,
     ) -> None:
         self._spawner = spawner
         self._context = context = LinkContext(
@@ -65,7 +65,7 @@ class ControllerLink:
             is_short_of_space,
             unreachable_brokers,
             stalled_followers,
-            lease or Lease(),
+            lease,
         )
         self._tasks: list[Task] = []
 

@@ -181,9 +181,9 @@ class ClientListener:
         clock: Clock,
         spawner: Spawner,
         client_quotas: ClientQuotas,
-        backpressure: Backpressure | None = None,
-        secure_port: SecurePort | None = None,
-        authenticator: SaslAuthenticator | None = None,
+        backpressure: Backpressure,
+        secure_port: SecurePort | None,
+        authenticator: SaslAuthenticator | None,
         latencies: RequestLatencies | None = None,
     ) -> None:
         assert listener.tls is None or secure_port is not None, "a TLS listener never serves plaintext"

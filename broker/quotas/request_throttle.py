@@ -29,9 +29,9 @@ PRODUCE_DELAY_MS_MAX: Final = 15_000
 class RequestThrottle:
     """The throttle state of one connection."""
 
-    def __init__(self, client_quotas: ClientQuotas, backpressure: Backpressure | None = None) -> None:
+    def __init__(self, client_quotas: ClientQuotas, backpressure: Backpressure) -> None:
         self.client_quotas = client_quotas
-        self.backpressure = Backpressure() if backpressure is None else backpressure
+        self.backpressure = backpressure
         self._pace = WriterPace(self.backpressure)
         self._generation = -1
         self._context: RequestContext | None = None

@@ -6,6 +6,7 @@ reads every other frame. The bytes come from another node, so lengths are checke
 """
 
 from collections.abc import Callable, Iterable
+from functools import lru_cache
 from struct import Struct
 from typing import Final, NamedTuple, TypeVar
 
@@ -47,6 +48,11 @@ class Framing(NamedTuple):
     decode_follower: Callable[[Buffer], tuple[FollowerFrame | None, list[Acknowledgement]]]
 
 
+@lru_cache(maxsize=256)
+def _rows_prefix(size: int) -> bytes:
+    return b"%c%b" % (_ROWS, encode_uvarint(size))
+
+
 def _encode_leader(message: LeaderFrame | None, rows: list[LeaderRow]) -> bytes:
     pieces, size = [], 0
     for handle, high_watermark, log_start, length in rows:
@@ -55,7 +61,7 @@ def _encode_leader(message: LeaderFrame | None, rows: list[LeaderRow]) -> bytes:
     if message is not None:
         return b"%b%c%b" % (with_rows(message, rows).SerializeToString(), _BATCHES, encode_uvarint(size))
     packed = b"".join(pieces)
-    return b"%c%b%b%c%b" % (_ROWS, encode_uvarint(len(packed)), packed, _BATCHES, encode_uvarint(size))
+    return b"%b%b%c%b" % (_rows_prefix(len(packed)), packed, _BATCHES, encode_uvarint(size))
 
 
 def _decode_leader(frame: Buffer) -> tuple[LeaderFrame | None, list[PartitionPart]]:
@@ -77,16 +83,13 @@ def _encode_follower(message: FollowerFrame | None, offsets: dict[int, int]) -> 
     if message is not None:
         return with_offsets(message, offsets).SerializeToString()
     packed = b"".join(map(FOLLOWER_ROW.pack, offsets.keys(), offsets.values()))
-    return b"%c%b%b" % (_ROWS, encode_uvarint(len(packed)), packed)
+    return _rows_prefix(len(packed)) + packed
 
 
 def _decode_follower(frame: Buffer) -> tuple[FollowerFrame | None, list[Acknowledgement]]:
-    try:
-        size, rows_at = decode_uvarint(frame, 1)
-        is_short = frame[0] == _ROWS and rows_at + size == len(frame)
-    except (IndexError, ValueError):
-        is_short = False
-    if is_short and not size % FOLLOWER_ROW.size:
+    # The prefix is shorter than a row.
+    rows_at = len(frame) % FOLLOWER_ROW.size
+    if frame[:rows_at] == _rows_prefix(len(frame) - rows_at):
         return None, list(FOLLOWER_ROW.iter_unpack(frame[rows_at:]))
     message = parse(FollowerFrame, frame)
     return message, acknowledgements_in(message)

@@ -80,7 +80,7 @@ from controller.raft.voter import Voter
 from controller.raft.voter_set import VoterHistory, initial_set
 from tests.sim import access_mutants as access
 from tests.sim import balancing_mutants as balancing
-from tests.sim import killing_seeds
+from tests.sim import killing_seeds, protection_mutants
 from tests.sim import mirroring_mutants as mirroring
 from tests.sim import storage_mutants as storage
 from tests.sim import streams_mutants as streams
@@ -800,6 +800,14 @@ MUTANTS: Final = (
     Mutant(repeated_batches_are_appended_again, ("S15", "duplicate")),
     Mutant(batches_overtake_a_refused_one, ("S15", "lost-write"), draw=draw_with_late_news),
     Mutant(any_retried_batch_counts_as_the_oldest, ("S15", "lost-write"), draw=draw_with_late_news),
+    Mutant(protection_mutants.the_replicas_get_no_lease, ("lost-write", "unseen"), draw=draw_with_late_news),
+    Mutant(protection_mutants.a_tls_listener_also_trusts_the_systems_cas, test="tests/unit/cluster/net/test_trust.py"),
+    Mutant(
+        protection_mutants.describe_is_enough_to_read_a_queue, test="tests/unit/broker/api/guards/test_near_misses.py"
+    ),
+    Mutant(
+        protection_mutants.the_directory_store_does_not_sync_an_object, test="tests/unit/cluster/host/test_syncs.py"
+    ),
     Mutant(changes_of_the_isr_are_not_compared, test="tests/unit/controller/test_isr.py"),
     Mutant(
         any_incarnation_may_join,

@@ -183,6 +183,8 @@ class World:
             spawner=spawner,
             fail_stop=lambda reason: self._fail_stop(machine, process, reason),
             exit_disk_full=lambda reason: self._fail_stop(machine, process, reason),
+            secure_port=None,
+            read_stores=None,
             restart=lambda reason: self._fail_stop(machine, process, reason),
         )
         observer, medium = self.observer, machine.media["broker"]

@@ -55,7 +55,7 @@ _TIMEOUT_MS: Final = 30_000
 class AclsApi:
     """Handles the ACL APIs. `enabled` says whether an authorizer is configured, which is then `access`."""
 
-    def __init__(self, *, controller: Controller, enabled: bool, access: AccessControl | None = None) -> None:
+    def __init__(self, *, controller: Controller, enabled: bool, access: AccessControl | None) -> None:
         self._access = access
         self._controller = controller
         self._enabled = enabled

@@ -65,7 +65,7 @@ class GroupContext:
     #: The latest metadata that this broker has applied.
     image: MetadataImage = field(default_factory=MetadataImage)
     #: Returns whether a client may describe a topic. None allows all.
-    may_describe_topic: Callable[[Caller, str], bool] | None = None
+    may_describe_topic: Callable[[Caller, str], bool] | None = field(kw_only=True)
     #: Given the wall time of an event, returns the time by which state may expire, which other brokers confirm.
     expiry_wall_ms: Callable[[int], int] = lambda wall_ms: wall_ms
     consumer: ConsumerConfig = field(default_factory=ConsumerConfig)

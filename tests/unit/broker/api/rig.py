@@ -5,7 +5,6 @@ from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple, TypeVar, cast
 
-from broker.api.assembly import build_apis
 from broker.api.transactions.init_producer_id import ProducerIdsApi
 from broker.coordinator.effects import Waiter
 from broker.coordinator.transactions.txn_verifier import TransactionalProducer
@@ -39,6 +38,7 @@ from cluster.records.record import NewRecord, build_batch
 from cluster.seams import Task
 from cluster.wire.schema import Request, Response
 from tests.fakes.clocks import WALL_MS, ManualClock
+from tests.unit.broker import unprotected
 from tests.unit.broker.log.logs import create_log
 
 ResultT = TypeVar("ResultT")
@@ -101,7 +101,7 @@ class Replicas:
         image = self._controller.image.topic(topic)
         assert image is not None
         log = create_log(self._files, TopicPartition(topic, number), image.topic_id, config or LogConfig())
-        partition = Partition(
+        partition = unprotected.partition(
             topic=topic,
             topic_id=image.topic_id,
             partition=number,
@@ -327,7 +327,7 @@ class Broker:
         self.controller = ScriptedController(cluster_image() if image is None else image)
         self.replicas = Replicas(directory, self.controller)
         properties = BrokerProperties.of(settings or {})
-        self.table: ApiTable = build_apis(
+        self.table: ApiTable = unprotected.apis(
             broker_id=BROKER_ID,
             replicas=self.replicas,
             controller=self.controller,

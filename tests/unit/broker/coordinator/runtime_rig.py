@@ -11,7 +11,7 @@ from broker.api.groups.committed_offsets import CommittedOffsetsApi
 from broker.api.produce.verification_queue import VerificationQueue
 from broker.api.transactions.txn_offsets import TxnOffsetsApi
 from broker.coordinator.groups.coordinator import GroupCoordinator, group_coordinator
-from broker.coordinator.groups.group import GroupConfig, GroupContext
+from broker.coordinator.groups.group import GroupConfig
 from broker.log.append.validator import AppendOrigin
 from broker.log.config import CleanupPolicy, LogConfig
 from broker.replication.leadership import ACKS_ALL
@@ -31,6 +31,7 @@ from cluster.wire.messages.offsets import (
 from cluster.wire.schema import Request, Response
 from tests.fakes.clocks import ManualClock
 from tests.sim.host import SimRng
+from tests.unit.broker import unprotected
 from tests.unit.broker.api.rig import (
     Awaited,
     FakeTxnVerifier,
@@ -81,7 +82,7 @@ class Rig:
         self.replicas = CoordinatorReplicas(directory, self.controller)
         log_config = LogConfig(cleanup_policy=frozenset((CleanupPolicy.COMPACT,)), max_message_bytes=2000)
         self.partition = self.replicas.add(OFFSETS, 0, log_config, min_isr=min(len(replicas), 2))
-        self.context = GroupContext(config or GroupConfig(initial_rebalance_delay_ms=0), SimRng(0))
+        self.context = unprotected.group_context(config or GroupConfig(initial_rebalance_delay_ms=0), SimRng(0))
         self.groups = self._coordinator()
         self.created: list[str] = []
         self.txn_verifier = FakeTxnVerifier()

@@ -15,10 +15,10 @@ from broker.log.cleaner.records import empty_batch
 from broker.log.storage.index import TIME_ENTRY
 from broker.log.storage.scan import LogCorrupt
 from broker.replication.config import ReplicationConfig
-from broker.replication.partition import Partition
 from cluster.records import batch
 from cluster.records.batch import HEADER_SIZE, parse_header
 from cluster.records.record import ControlType, NewRecord, assemble, build_batch
+from tests.unit.broker import unprotected
 from tests.unit.broker.log.cleaner import compacted
 from tests.unit.broker.log.logs import (
     NOW,
@@ -188,7 +188,7 @@ def start_in_role(broker, leader, replicas=(1, 2, 3)):
     broker.start()
     broker.kill()
     config = ReplicationConfig(min_insync_replicas=1, group_commit=False, replica_lag_time_max_ms=1000)
-    partition = Partition(
+    partition = unprotected.partition(
         topic="orders", topic_id=TOPIC_ID, partition=0, broker_id=1, log=broker.start(), config=config
     )
     broker.log.files.rescue.bytes_max = 2**20

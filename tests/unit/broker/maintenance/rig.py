@@ -15,9 +15,7 @@ from broker.maintenance.repair.loop import LogRepair
 from broker.maintenance.repair.scrubber import Scrubber
 from broker.replication.applied_metadata import AppliedMetadata
 from broker.replication.flusher import Flusher
-from broker.replication.follower_streams import FollowerStreams
 from broker.replication.group_commit import GroupCommit
-from broker.replication.manager import ReplicaManager
 from broker.replication.storage_health import StorageHealth
 from broker.replication.topic_configs import TopicConfigs
 from cluster.config.properties import BrokerProperties
@@ -28,6 +26,7 @@ from cluster.seams import Unavailable
 from tests.fakes.clocks import LoopClock
 from tests.sim.disk import Medium, SimDisk
 from tests.sim.loop import Process, ProcessExit
+from tests.unit.broker import unprotected
 from tests.unit.broker.api.rig import cluster_image, partition_image
 from tests.unit.broker.log.cleaner.compacted import carry_out
 from tests.unit.broker.log.logs import NOW, at, plain, read_bytes, records_of, write_catalog
@@ -81,7 +80,7 @@ class Broker:
         self.flusher, configs = Flusher(disk), TopicConfigs(PROPERTIES, self.broker_id)
         self.logs = open_log_dir(disk, cluster_id="c", node_id=self.broker_id, new_directory_id=Uuid(b"d" * 16))
         self.logs.load(lambda _: configs.log_config(self.image, "t"))
-        followers = FollowerStreams(
+        followers = unprotected.follower_streams(
             net=None,
             clock=clock,
             spawner=Spawner(),
@@ -91,7 +90,7 @@ class Broker:
             endpoint_of=lambda _: None,
             on_storage_error=pytest.fail,
         )
-        self.replicas = ReplicaManager(
+        self.replicas = unprotected.replica_manager(
             metadata=AppliedMetadata(self.broker_id),
             logs=self.logs,
             configs=configs,

@@ -18,9 +18,7 @@ from broker.maintenance.rolling import LOADING_BYTES_MIN
 from broker.quotas.backpressure import Backpressure
 from broker.replication.applied_metadata import AppliedMetadata
 from broker.replication.flusher import Flusher
-from broker.replication.follower_streams import FollowerStreams
 from broker.replication.group_commit import GroupCommit
-from broker.replication.manager import ReplicaManager
 from broker.replication.storage_health import StorageHealth
 from broker.replication.topic_configs import TopicConfigs
 from cluster.config.properties import BrokerProperties
@@ -32,6 +30,7 @@ from cluster.metadata.topic_names import INTERNAL_TOPICS
 from cluster.seams import Buffer
 from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
+from tests.unit.broker import unprotected
 from tests.unit.broker.log.cleaner.compacted import final_state, keyed
 from tests.unit.broker.log.logs import NOW
 from tests.unit.broker.peer_state.rig import peer_table
@@ -97,12 +96,12 @@ class House:
         self.logs = open_log_dir(self.disk, cluster_id="c", node_id=1, new_directory_id=Uuid(b"d" * 16))
         self.errors: list[OSError] = []
         self.ends: list[str] = []
-        self.replicas = ReplicaManager(
+        self.replicas = unprotected.replica_manager(
             metadata=AppliedMetadata(1),
             logs=self.logs,
             configs=(configs := TopicConfigs(properties, 1)),
             clock=clock,
-            followers=FollowerStreams(
+            followers=unprotected.follower_streams(
                 net=None,
                 clock=clock,
                 spawner=Spawner(),

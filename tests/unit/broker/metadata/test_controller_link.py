@@ -10,6 +10,7 @@ from broker.metadata.controller_link import ControllerLink
 from broker.metadata.link import discovery, watch
 from broker.metadata.link.addresses import ControllerAddresses
 from broker.metadata.link.context import BrokerIdentity, LinkSettings
+from broker.peer_state.lease import Lease
 from broker.replication.leaderless import LeaderlessLogs
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Endpoint, Uuid
@@ -46,6 +47,7 @@ class Broker:
         self.images: list[tuple[MetadataImage, MetadataImage]] = []
         self._network = controllers.network
         self.link = ControllerLink(
+            lease=Lease(),
             logs=LeaderlessLogs(lambda _: None),
             is_short_of_space=lambda: False,
             net=self.net,

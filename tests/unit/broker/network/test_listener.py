@@ -13,10 +13,9 @@ import uvloop
 from broker.api.discovery.api_versions import ApiVersionsApi
 from broker.network.connection import ClientConnection
 from broker.network.limits import ConnectionLimits
-from broker.network.listener import ClientListener, Connections, ListenerLimits
+from broker.network.listener import Connections, ListenerLimits
 from broker.quotas.client_quotas import ClientQuotas
 from broker.quotas.connection_quotas import ConnectionQuotas
-from broker.quotas.request_throttle import RequestThrottle
 from broker.requests.registry import ApiTable
 from cluster.config.node import BoundListener
 from cluster.config.properties import BrokerProperties
@@ -29,6 +28,7 @@ from cluster.seams import Clock
 from cluster.wire.headers import decode_response
 from cluster.wire.messages.fetch import FetchResponse
 from tests.fakes.clocks import ManualClock
+from tests.unit.broker import unprotected
 from tests.unit.broker.api.rig import LoopSpawner
 from tests.unit.broker.network.wire_rig import Handlers, Transport, fetch, heartbeat, on_loop, sync_group
 
@@ -57,7 +57,7 @@ class Opened:
             owner=owner,
             clock=clock,
             spawner=LoopSpawner(),
-            throttle=RequestThrottle(ClientQuotas()),
+            throttle=unprotected.request_throttle(ClientQuotas()),
         )
         self.connection.connection_made(self.transport)  # type: ignore[arg-type]
 
@@ -182,7 +182,7 @@ async def listening(handlers: Handlers) -> AsyncIterator[tuple[int, Connections]
     owner = connections(clock)
     served = ApiTable([handlers])
     table = ApiTable([handlers, ApiVersionsApi(served.advertised)])
-    listener = ClientListener(
+    listener = unprotected.client_listener(
         listener=BoundListener(
             bind=Endpoint("127.0.0.1", 0), advertised=Listener(name="PLAINTEXT", host="127.0.0.1", port=0)
         ),

@@ -11,7 +11,6 @@ from broker.network.connection import ClientConnection, ConnectionOwner, Receive
 from broker.network.limits import ConnectionLimits
 from broker.network.outbox import Outbox
 from broker.quotas.client_quotas import ClientQuotas
-from broker.quotas.request_throttle import RequestThrottle
 from broker.requests.registry import ApiTable, serves
 from broker.requests.responses import CloseConnection, DeferredResponse, HandlerResult, RequestContext
 from cluster.seams import Buffer, Payload
@@ -38,6 +37,7 @@ from cluster.wire.messages.produce import (
 )
 from cluster.wire.schema import Request
 from tests.fakes.clocks import ManualClock
+from tests.unit.broker import unprotected
 from tests.unit.broker.api.rig import LoopSpawner
 
 P = ParamSpec("P")
@@ -228,7 +228,7 @@ class Client:
             owner=cast(ConnectionOwner, self.owner),
             clock=self.clock,
             spawner=self.spawner,
-            throttle=RequestThrottle(self.client_quotas),
+            throttle=unprotected.request_throttle(self.client_quotas),
             receive=receive,
         )
         self.transport.protocol = self.connection

@@ -3,7 +3,7 @@
 import pytest
 
 from broker.quotas.client_quotas import ClientQuotas
-from broker.quotas.request_throttle import PRODUCE_DELAY_MS_MAX, RequestThrottle
+from broker.quotas.request_throttle import PRODUCE_DELAY_MS_MAX
 from broker.requests.responses import RequestContext
 from cluster.security.principals import user
 from cluster.security.quotas import QuotaEntity, QuotaPart
@@ -16,6 +16,7 @@ from cluster.wire.messages.share_fetch import (
     ShareFetchRequest,
     ShareFetchResponse,
 )
+from tests.unit.broker import unprotected
 
 RATE = 1_000_000
 ALICE = QuotaEntity(parts=(QuotaPart(kind="user", name="alice"),))
@@ -42,7 +43,7 @@ class Writer:
     size = 100_000
 
     def __init__(self, of_all: ClientQuotas) -> None:
-        self.throttle, self.context, self.done = RequestThrottle(of_all), _context(), 0
+        self.throttle, self.context, self.done = unprotected.request_throttle(of_all), _context(), 0
 
     def step(self, now_ms: int) -> None:
         allowance = self.throttle.of(self.context, now_ms)
@@ -78,7 +79,7 @@ def test_throughput_matches_the_quota_with_any_number_of_connections(kind, key, 
 
 
 def test_a_share_fetch_above_the_quota_keeps_its_records_and_is_throttled():
-    throttle = RequestThrottle(_limited(consumer_byte_rate=RATE))
+    throttle = unprotected.request_throttle(_limited(consumer_byte_rate=RATE))
     buckets, request = throttle.of(_context(), 0), ShareFetchRequest()
     assert throttle.on_request(request, 100, buckets, 0) is None
     assert request.max_bytes == RATE
@@ -90,7 +91,7 @@ def test_a_share_fetch_above_the_quota_keeps_its_records_and_is_throttled():
 
 
 def test_a_response_reports_the_throttle_time():
-    throttle = RequestThrottle(_limited(producer_byte_rate=RATE))
+    throttle = unprotected.request_throttle(_limited(producer_byte_rate=RATE))
     allowance = throttle.of(_context(), 0)
     throttle.on_request(ProduceRequest(), 3 * RATE, allowance, 0)
     response = ProduceResponse()
@@ -100,7 +101,7 @@ def test_a_response_reports_the_throttle_time():
 
 def test_a_clients_quota_does_not_throttle_other_clients():
     of_all = _limited(producer_byte_rate=1)
-    greedy, other = RequestThrottle(of_all), RequestThrottle(of_all)
+    greedy, other = unprotected.request_throttle(of_all), unprotected.request_throttle(of_all)
     greedy.on_request(ProduceRequest(), 10**6, greedy.of(_context(), 0), 0)
     allowance = other.of(_context("bob"), 0)
     assert not other.has_to_wait(PRODUCE.key, 0)
@@ -112,7 +113,7 @@ def test_a_clients_quota_does_not_throttle_other_clients():
 
 def test_a_produce_waits_for_its_quota_for_a_bounded_time():
     of_all = _limited(producer_byte_rate=1)
-    first, second = RequestThrottle(of_all), RequestThrottle(of_all)
+    first, second = unprotected.request_throttle(of_all), unprotected.request_throttle(of_all)
     first.on_request(ProduceRequest(), 10**6, first.of(_context(), 0), 0)
     second.of(_context(), 0)
     now_ms, waits = 0, 0
@@ -125,7 +126,7 @@ def test_a_produce_waits_for_its_quota_for_a_bounded_time():
 
 def test_a_fetch_returns_no_records_if_its_quota_ran_out_while_it_waited():
     """The fetch started within the quota, but another connection used up the quota meanwhile."""
-    throttle = RequestThrottle(_limited(consumer_byte_rate=RATE))
+    throttle = unprotected.request_throttle(_limited(consumer_byte_rate=RATE))
     allowance = throttle.of(_context(), 0)
     assert throttle.on_request(FetchRequest(), 100, allowance, 0) is None
     allowance.fetch.use(5 * RATE, 0)
@@ -136,6 +137,6 @@ def test_a_fetch_returns_no_records_if_its_quota_ran_out_while_it_waited():
 
 def test_event_loop_time_counts_toward_the_request_quota():
     """10% of one second is 100 ms."""
-    throttle = RequestThrottle(_limited(request_percentage=10))
+    throttle = unprotected.request_throttle(_limited(request_percentage=10))
     throttle.on_request_time(300, throttle.of(_context(), 0), 0)
     assert throttle.throttle_time_ms(0) == 2800

@@ -17,6 +17,7 @@ from cluster.metadata.image import PartitionImage
 from cluster.records.record import NewRecord, build_batch
 from cluster.seams import Buffer
 from tests.fakes.clocks import ManualClock, ManualTimer
+from tests.unit.broker import unprotected
 from tests.unit.broker.log.logs import create_log
 
 TOPIC_ID = Uuid(b"t" * 16)
@@ -53,7 +54,7 @@ def replica(
         TOPIC_ID,
         log_config or LogConfig(),
     )
-    return Partition(
+    return unprotected.partition(
         topic=topic,
         topic_id=TOPIC_ID,
         partition=0,

@@ -13,13 +13,13 @@ from broker.log.partition_log import PartitionLog
 from broker.replication.config import ReplicationConfig
 from broker.replication.flusher import Flusher, SyncFailed
 from broker.replication.group_commit import GroupCommit
-from broker.replication.partition import Partition
 from cluster.errors import ErrorCode
 from cluster.host.disk import HostDisk, HostFile
 from cluster.ids import TopicPartition, Uuid
 from cluster.seams import Buffer
 from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
+from tests.unit.broker import unprotected
 from tests.unit.broker.replication.rig import TOPIC_ID, WALL_MS, image, records
 
 PARTITION = TopicPartition("t", 0)
@@ -122,7 +122,7 @@ def test_group_commit_resumes_when_a_full_disk_has_space_again(tmp_path: Path) -
     async def scene() -> None:
         disk = FullableDisk(str(tmp_path))
         log = grown_log(log_dir(disk))
-        partition = Partition(
+        partition = unprotected.partition(
             topic="t",
             topic_id=TOPIC_ID,
             partition=0,

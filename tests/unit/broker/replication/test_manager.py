@@ -14,7 +14,6 @@ from broker.log.log_dir import LogDir, open_log_dir
 from broker.replication import deferred_changes, role_changes
 from broker.replication.applied_metadata import AppliedMetadata
 from broker.replication.flusher import Flusher
-from broker.replication.follower_streams import FollowerStreams
 from broker.replication.group_commit import GroupCommit
 from broker.replication.leadership import ACKS_ALL
 from broker.replication.manager import ReplicaManager
@@ -39,6 +38,7 @@ from cluster.metadata.snapshot import image_of, snapshot_of
 from cluster.records.record import ControlType, EndTxnMarker, NewRecord, build_batch, build_end_txn_marker
 from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
+from tests.unit.broker import unprotected
 from tests.unit.broker.api.rig import cluster_image
 from tests.unit.broker.log.logs import remove_catalog, write_catalog
 from tests.unit.broker.replication.rig import WALL_MS, records
@@ -54,12 +54,12 @@ def manager(directory: Path, disk: HostDisk | None = None) -> tuple[ReplicaManag
     flusher = Flusher(disk)
     logs = open_log_dir(disk, cluster_id="c", node_id=1, new_directory_id=Uuid(b"d" * 16))
     ends: list[str] = []
-    replicas = ReplicaManager(
+    replicas = unprotected.replica_manager(
         metadata=AppliedMetadata(1),
         logs=logs,
         configs=TopicConfigs(BrokerProperties.of({}), 1),
         clock=clock,
-        followers=FollowerStreams(
+        followers=unprotected.follower_streams(
             net=None,
             clock=clock,
             spawner=Spawner(),

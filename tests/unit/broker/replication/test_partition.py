@@ -17,6 +17,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.commands import PartitionAlteration
 from cluster.metadata.results import AlteredPartition
 from cluster.records.record import ControlType
+from tests.unit.broker import unprotected
 from tests.unit.broker.log.logs import Broker as LogBroker
 from tests.unit.broker.log.logs import diverged_at, idempotent, marker
 from tests.unit.broker.replication.rig import WALL_MS, image, records, replica
@@ -375,7 +376,7 @@ def test_completed_transactions_stay_completed_after_a_crash_and_a_truncation(tm
     disk.flush()
     disk.kill()
     log = disk.start()
-    partition = Partition(
+    partition = unprotected.partition(
         topic="t",
         topic_id=log.topic_id,
         partition=0,

@@ -6,7 +6,6 @@ from pathlib import Path
 import pytest
 
 from broker.replication.flusher import Flusher
-from broker.replication.follower_streams import FollowerStreams
 from broker.replication.frames import (
     DECLARED_FRAMING,
     FOLLOW_METHOD,
@@ -22,6 +21,7 @@ from cluster.seams import Stream, StreamBroken
 from tests.fakes.clocks import LoopClock
 from tests.fakes.network import CalmNetwork, run
 from tests.sim.net import SimNet
+from tests.unit.broker import unprotected
 from tests.unit.broker.replication.rig import TOPIC_ID, WALL_MS, image, records, replica
 from tests.unit.controller.fakes import Spawner
 
@@ -159,7 +159,7 @@ def test_a_reregistered_broker_sends_its_new_epoch_to_its_leaders(tmp_path: Path
         leader.serve_stream(FOLLOW_METHOD, serve)
         await leader.start(LEADER)
         broker_epoch = 102
-        streams = FollowerStreams(
+        streams = unprotected.follower_streams(
             net=follower,
             clock=LoopClock(),
             spawner=spawner,
@@ -242,7 +242,7 @@ def test_a_slow_disk_delays_acks_only_for_topics_that_require_a_sync(tmp_path: P
 
         leader.serve_stream(FOLLOW_METHOD, serve)
         await leader.start(LEADER)
-        streams = FollowerStreams(
+        streams = unprotected.follower_streams(
             net=follower,
             clock=LoopClock(),
             spawner=spawner,

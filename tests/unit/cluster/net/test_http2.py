@@ -12,7 +12,9 @@ from hypothesis import strategies as st
 
 from cluster.config.properties import BrokerProperties
 from cluster.ids import Endpoint
+from cluster.metadata.messages import SESSION
 from cluster.net import http2, loop_net
+from cluster.net.earlier_paths import EARLIER_PATHS
 from cluster.net.header_codec import Headers
 from cluster.net.http2 import Http2Connection, Http2Stream
 from cluster.seams import StreamBroken, Unavailable
@@ -326,10 +328,11 @@ def test_a_disconnect_before_the_greeting_runs_no_handler_and_logs_no_error(capl
 
     async def scenario() -> None:
         server = open_net("broker-1")
-        server.serve_stream("t.T/Talk", handler)
+        server.serve_stream(SESSION, handler)
         endpoint = await server.start(Endpoint("127.0.0.1", 0))
+        path = f"/{EARLIER_PATHS[SESSION]}"
         reader, writer = await asyncio.open_connection(endpoint.host, endpoint.port)
-        call = {":method": "POST", ":scheme": "http", ":path": "/t.T/Talk", ":authority": "a", "te": "trailers"}
+        call = {":method": "POST", ":scheme": "http", ":path": path, ":authority": "a", "te": "trailers"}
         writer.write(http2.PREFACE + frame(settings, 0, 0, no_window))
         writer.write(frame(headers, end_headers, 1, Encoder().encode({**call, "content-type": "application/grpc"})))
         while (head := await reader.readexactly(9))[3] != headers:

@@ -9,13 +9,13 @@ from broker.api.fetch import handler
 from broker.api.fetch.sessions import FAILED_PARTITIONS_MAX, PARTITIONS_MAX, UNUSED_MS_MAX, SessionPartition
 from broker.api.fetch.sessions import FetchSession as BrokerSession
 from broker.quotas.client_quotas import ClientBuckets, ClientQuotas
-from broker.quotas.request_throttle import RequestThrottle
 from broker.quotas.token_bucket import TokenBucket
 from broker.requests.responses import RequestContext
 from client.consumer.fetch_session import FetchSession
 from cluster.errors import ErrorCode
 from cluster.security.acls import AclOperation, AclResourceType
 from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic, ForgottenTopic, PartitionData
+from tests.unit.broker import unprotected
 from tests.unit.broker.api.fetch.test_fetch import broker_with, fetch_request, offsets, put
 from tests.unit.broker.api.guards.guarded import AUTHORIZER, GuardedBroker, entry
 from tests.unit.broker.api.rig import Broker, partition_image, turn
@@ -128,7 +128,7 @@ def test_partitions_take_turns_in_full_responses_even_if_a_quota_withholds_every
     broker, positions = broker_with(tmp_path, partitions=partitions), [0] * partitions
     for number in range(partitions):
         put(broker, *"abcdefgh", partition=number)
-    throttle, exceeded = RequestThrottle(ClientQuotas()), ClientBuckets(fetch=TokenBucket(1))
+    throttle, exceeded = unprotected.request_throttle(ClientQuotas()), ClientBuckets(fetch=TokenBucket(1))
     exceeded.fetch.use(1000, 0)
     session = FetchSession(partitions_min=1)
 
@@ -251,7 +251,7 @@ def test_an_exceeded_quota_withholds_the_records_but_keeps_the_session(tmp_path)
     broker = broker_with(tmp_path)
     session_id = opened(broker, 0)
     put(broker, "a")
-    throttle, buckets = RequestThrottle(ClientQuotas()), ClientBuckets(fetch=TokenBucket(1))
+    throttle, buckets = unprotected.request_throttle(ClientQuotas()), ClientBuckets(fetch=TokenBucket(1))
     buckets.fetch.use(1000, 0)
     request = follow_up(session_id, 1)
     response = throttle.on_request(request, 10, buckets, 0) or broker.ask(request, 12)

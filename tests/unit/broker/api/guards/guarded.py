@@ -6,7 +6,6 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from broker.api.assembly import build_apis
 from broker.api.groups.consumer_groups import ConsumerGroupsApi
 from broker.api.groups.protocols import PROTOCOLS_KEY, GroupProtocols
 from broker.api.groups.streams_groups import StreamsGroupsApi
@@ -28,6 +27,7 @@ from cluster.metadata.topic_names import TRANSACTION_STATE
 from cluster.security.acls import Acl, AclOperation, AclResourceType, PatternType, Permission
 from cluster.security.principals import user
 from cluster.wire.schema import Request
+from tests.unit.broker import unprotected
 from tests.unit.broker.api.rig import BROKER_ID, Nobody, cluster_image, partition_image
 from tests.unit.broker.coordinator.runtime_rig import OFFSETS, Rig
 
@@ -100,7 +100,7 @@ class GuardedBroker(Rig):
             access=access,
         )
         protocols = GroupProtocols(self.controller, properties.list(PROTOCOLS_KEY))
-        self.table = build_apis(
+        self.table = unprotected.apis(
             broker_id=BROKER_ID,
             replicas=self.replicas,
             controller=self.controller,

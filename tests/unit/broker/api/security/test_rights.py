@@ -65,7 +65,7 @@ async def test_commands_that_an_older_controller_cannot_read_are_rejected() -> N
     controller.world.disable_newer_features()
     controller.world.do(replace(registration(1), feature_level_max=3))
     controller.submit = None
-    api = AclsApi(controller=controller, enabled=True)
+    api = AclsApi(controller=controller, enabled=True, access=None)
     (refused,) = (await api.create_acls(CreateAclsRequest(creations=[_creation()]), CONTEXT)).results
     assert refused.error_code == ErrorCode.UNSUPPORTED_VERSION
     assert "upgrade it first" in refused.error_message
@@ -74,7 +74,7 @@ async def test_commands_that_an_older_controller_cannot_read_are_rejected() -> N
 @on_loop
 async def test_an_invalid_cidr_range_is_rejected_and_a_host_name_is_kept_as_in_kafka() -> None:
     """KIP-1276. A deny ACL with an invalid range would match no client."""
-    api = AclsApi(controller=ImmediateController(), enabled=True)
+    api = AclsApi(controller=ImmediateController(), enabled=True, access=None)
     creations = [_creation(host=host) for host in ("10.0.0.0/33", "10.0.0.0/8", "::1", "host-1")]
     results = (await api.create_acls(CreateAclsRequest(creations=creations), CONTEXT)).results
     assert [item.error_code for item in results] == [ErrorCode.INVALID_REQUEST, 0, 0, 0]
@@ -89,7 +89,7 @@ def _creation(**changes) -> AclCreation:
 
 @on_loop
 async def test_acls_are_created_described_by_resource_and_deleted():
-    api = AclsApi(controller=ImmediateController(), enabled=True)
+    api = AclsApi(controller=ImmediateController(), enabled=True, access=None)
     creations = [_creation(), _creation(operation=4), _creation(resource_type=99), _creation(resource_name="")]
     creations.append(_creation(host="10.0.0.0/33"))
     created = await api.create_acls(CreateAclsRequest(creations=creations), CONTEXT)
@@ -114,7 +114,7 @@ async def test_acls_are_created_described_by_resource_and_deleted():
 @on_loop
 async def test_acl_requests_are_rejected_without_an_authorizer():
     """Otherwise an operator would assume that a created ACL is enforced."""
-    api = AclsApi(controller=ImmediateController(), enabled=False)
+    api = AclsApi(controller=ImmediateController(), enabled=False, access=None)
     described = api.describe_acls(DescribeAclsRequest(), CONTEXT)
     created = await api.create_acls(CreateAclsRequest(creations=[_creation(), _creation()]), CONTEXT)
     deleted = await api.delete_acls(DeleteAclsRequest(filters=[DeleteAclsFilter()]), CONTEXT)

@@ -31,6 +31,7 @@ from cluster.wire.messages.offsets import (
 )
 from cluster.wire.schema import Request, Response
 from tests.sim.host import SimRng
+from tests.unit.broker import unprotected
 from tests.unit.broker.coordinator.groups.classic_table import TOPIC
 
 WALL_MS = 1_700_000_000_000
@@ -50,7 +51,7 @@ def context(
     partition = PartitionImage(replicas=(1,), isr=(1,), leader=1, leader_epoch=0, partition_epoch=0)
     topic = TopicImage(topic_id=topic_id, name=TOPIC, partitions=(partition,))
     image = MetadataImage(topics={topic_id: topic}, topic_ids={TOPIC: topic_id})
-    return GroupContext(config=config, rng=SimRng(0), image=image)
+    return unprotected.group_context(config=config, rng=SimRng(0), image=image)
 
 
 @dataclass(slots=True, eq=False)

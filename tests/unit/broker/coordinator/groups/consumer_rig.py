@@ -7,7 +7,7 @@ from broker.coordinator.effects import Caller, Effects, Now, Record, size_bytes
 from broker.coordinator.groups.consumer.assignments import Assignment, assignment_of
 from broker.coordinator.groups.consumer.config import ConsumerConfig
 from broker.coordinator.groups.consumer.group import ConsumerGroup
-from broker.coordinator.groups.group import Group, GroupConfig, GroupContext
+from broker.coordinator.groups.group import Group, GroupConfig
 from broker.coordinator.groups.shard import GroupShard
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Uuid
@@ -36,6 +36,7 @@ from cluster.wire.messages.groups import (
     SyncGroupRequestAssignment,
 )
 from tests.sim.host import SimRng
+from tests.unit.broker import unprotected
 
 GROUP = "g"
 WALL_MS = 1_700_000_000_000
@@ -83,7 +84,7 @@ class Rig:
     def __init__(self, topics: Mapping[str, int], consumer=None, interval_ms=0, **config: Any) -> None:
         """`interval_ms` is the assignment interval of consumer groups."""
         settings = {"initial_rebalance_delay_ms": 0, "session_timeout_ms_min": 1000, **config}
-        self.context = GroupContext(config=GroupConfig(**settings), rng=SimRng(0), image=image_of(topics))
+        self.context = unprotected.group_context(config=GroupConfig(**settings), rng=SimRng(0), image=image_of(topics))
         consumer_config = ConsumerConfig(**(consumer or {}))
         interval = consumer_config.assignment_interval_ms._replace(default=interval_ms)
         self.context.consumer = consumer_config._replace(assignment_interval_ms=interval)

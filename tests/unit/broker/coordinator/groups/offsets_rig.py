@@ -26,6 +26,7 @@ from cluster.wire.messages.transactions import (
     TxnOffsetCommitRequestTopic,
 )
 from tests.sim.host import SimRng
+from tests.unit.broker import unprotected
 from tests.unit.broker.api.rig import cluster_image, partition_image
 
 WALL_MS = 1_700_000_000_000
@@ -65,7 +66,7 @@ class OffsetsRig:
     shard: GroupShard = field(init=False)
 
     def __post_init__(self) -> None:
-        self.context = GroupContext(self.config, SimRng(0), self.image)
+        self.context = unprotected.group_context(self.config, SimRng(0), self.image)
         self.shard = GroupShard(self.context)
         self.carry_out(*self.shard.on_loaded(self.now))
 
@@ -189,7 +190,7 @@ class OffsetsRig:
 
     def replayed(self) -> GroupShard:
         """Return the shard that another broker would load from the log."""
-        shard = GroupShard(GroupContext(self.config, SimRng(0), self.image))
+        shard = GroupShard(unprotected.group_context(self.config, SimRng(0), self.image))
         for item, more in self.log:
             if isinstance(item, Record):
                 shard.replay(item.key, item.value, more)
