@@ -329,11 +329,11 @@ class Start:
                 for records in (Records(500_000, 1024), Records(1_000_000, 100)):
                     load.produce(cluster.bootstrap, topic, 6, records, BATCHED)
                 loaded_mb = _memory_of_a_node(cluster)
-            silence_s = _silence_after_kill_s(cluster)
+            silence_s = silence_after_kill_s(cluster)
         return {"first_record_s": first_record_s, "idle_mb": idle_mb, "loaded_mb": loaded_mb, "silence_s": silence_s}
 
 
-def _silence_after_kill_s(cluster: Cluster) -> float:
+def silence_after_kill_s(cluster: Cluster) -> float:
     with load.topic(cluster.bootstrap, 1, keep=True) as topic:
         clusters.wait_in_sync(cluster, topic)
         with Trickle(cluster.bootstrap, topic) as trickle:

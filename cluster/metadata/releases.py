@@ -45,9 +45,11 @@ V0_9: Final = Release("0.9.0", level=15, rules=12)
 #: A broker registers its setup: no partition waits for an ephemeral directory, and defaults follow the brokers' files.
 #: New partitions avoid drained brokers, and a committed offset has its topic's id.
 V0_10: Final = Release("0.10.0", level=16, rules=13)
+#: Only new settings. The rules stay, so a cluster can go back.
+V0_11: Final = Release("0.11.0", level=17, rules=13)
 
 #: In ascending order of both numbers.
-RELEASES: Final = (V0_1_FIRST, V0_1, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, V0_9, V0_10)
+RELEASES: Final = (V0_1_FIRST, V0_1, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, V0_9, V0_10, V0_11)
 CURRENT: Final = RELEASES[-1]
 
 

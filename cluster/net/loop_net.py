@@ -175,10 +175,12 @@ class LoopNet:
                 await stream.send(request)
                 connection.end_request(stream)
             return await stream.recv()
-        except BaseException as error:
-            stream.abort()
-            if not (isinstance(error, StreamBroken) and _lacks_declared_path(stream, path)):
+        except StreamBroken:
+            if not _lacks_declared_path(stream, path):
                 raise
+        except BaseException:
+            stream.abort()
+            raise
         response = await self._call_path(target, EARLIER_PATHS[path], request, connection)
         if connection in self._connections:
             self._to_earlier_peers.add(connection)
