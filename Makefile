@@ -263,7 +263,7 @@ bench-tiered: $(VENV)/development $(MEASURED)/ready ## tiered storage; PICK='wri
 	@PYTHONPATH=. $(MEASURE) bench/tiered.py $(or $(PICK),write replay distant recover age)
 
 # Several of these measure code that they import, so all run the tuned build in $(VENV).
-BENCH_SCRIPTS := bench-brokers bench-clients bench-faults bench-rest-proxy bench-scale bench-search bench-suites
+BENCH_SCRIPTS := bench-brokers bench-clients bench-faults bench-rest-proxy bench-scale bench-search bench-suites bench-transports
 .PHONY: $(BENCH_SCRIPTS)
 bench-brokers:                 ## one broker on a machine beside two
 bench-clients:                 ## the Python client beside three others; OPTIONS=--help
@@ -271,6 +271,7 @@ bench-faults:                  ## the pause of writes after each fault, beside A
 bench-rest-proxy:              ## writes through the REST proxy; OPTIONS=seconds
 bench-scale:                   ## the capacity of a node, a cluster and a controller; OPTIONS=--help
 bench-search:                  ## the filters of `blumfeld consume` and of the console; OPTIONS=records
+bench-transports:              ## our HTTP/2 between nodes beside grpcio; OPTIONS=--help
 bench-suites:                  ## suites of 50 ordinary tests, beside Apache Kafka and a mock; OPTIONS='--only blumfeld'
 $(BENCH_SCRIPTS): bench-%: $(VENV)/development
 	@$(BIN)/python bench/$(subst -,_,$*).py $(OPTIONS)
