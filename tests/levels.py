@@ -76,7 +76,7 @@ _OLDER_UPGRADES = tuple(
 _MAIN_E2E = _in(
     "e2e",
     """test_slow_nodes.py test_upgrade.py test_every_file.py test_certificate_renewal.py test_shared_quota.py
-    test_generated_stubs.py
+    test_format9.py test_generated_stubs.py
     test_several_brokers.py::test_a_dead_or_unmounted_disk_stops_only_its_own_roles_until_it_is_back_or_replaced
     test_store_and_backup.py::test_a_restore_names_missing_records
     test_failover.py::test_a_paused_leader_acknowledges_nothing_and_truncates_its_divergent_log
