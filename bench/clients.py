@@ -4,8 +4,9 @@
     python bench/clients.py --bootstrap 127.0.0.1:9092      measure on a running cluster
 
 The clients take turns, each in its own process. A record has a UUID as its key, two headers, and JSON as its value.
-Producers use acks=all, idempotence, one batch size and a linger of 5 ms. Consumers read the key, value and headers of
-records that librdkafka has written, without a group: many in each call (consume), or one (iterate).
+Producers use acks=all, idempotence, one batch size and a linger of 5 ms. With --defaults, each keeps its own settings.
+Consumers read the key, value and headers of records that librdkafka has written, without a group: many in each call
+(consume), or one (iterate).
 Each figure is the median of the runs, in records per second of the client's processor time, with all its threads.
 """
 
@@ -42,6 +43,11 @@ class Run:
     count: int
     size: int
     batch_size: int
+    keeps_defaults: bool
+
+    def tuned(self, **settings: Any) -> dict[str, Any]:
+        """Return the settings that make the producers alike."""
+        return {} if self.keeps_defaults else {"enable_idempotence": True, "linger_ms": LINGER_MS, **settings}
 
     def records(self) -> Iterator[tuple[bytes, bytes, Any]]:
         """Return the key, the value and the headers of each record."""
@@ -71,7 +77,7 @@ async def produce_blumfeld(run: Run) -> None:
     from client import Producer
 
     topic, records = run.topic, run.records()
-    async with Producer(bootstrap_servers=run.bootstrap, batch_size=run.batch_size, linger_ms=LINGER_MS) as producer:
+    async with Producer(bootstrap_servers=run.bootstrap, **run.tuned(batch_size=run.batch_size)) as producer:
         await producer.partitions_for(topic)
         with timed():
             for key, value, headers in records:
@@ -83,7 +89,7 @@ async def produce_blumfeld(run: Run) -> None:
 def produce_blocking(run: Run) -> None:
     from client.sync import Producer
 
-    with Producer(bootstrap_servers=run.bootstrap, batch_size=run.batch_size, linger_ms=LINGER_MS) as producer:
+    with Producer(bootstrap_servers=run.bootstrap, **run.tuned(batch_size=run.batch_size)) as producer:
         send_all(run, producer)
     assert producer.counters.acknowledged == run.count, producer.counters
 
@@ -99,7 +105,7 @@ def send_all(run: Run, producer: Any) -> None:
 
 def produce_confluent(run: Run) -> None:
     topic, records = run.topic, run.records()
-    settings = {"enable.idempotence": True, "batch.size": run.batch_size, "linger.ms": LINGER_MS}
+    settings = {name.replace("_", "."): value for name, value in run.tuned(batch_size=run.batch_size).items()}
     producer = confluent_kafka.Producer(
         {"bootstrap.servers": run.bootstrap, "queue.buffering.max.messages": run.count, **settings}
     )
@@ -115,7 +121,7 @@ async def produce_aiokafka(run: Run) -> None:
 
     topic, records = run.topic, run.records()
     async with aiokafka.AIOKafkaProducer(
-        bootstrap_servers=run.bootstrap, enable_idempotence=True, linger_ms=LINGER_MS, max_batch_size=run.batch_size
+        bootstrap_servers=run.bootstrap, **run.tuned(max_batch_size=run.batch_size)
     ) as producer:
         await producer.partitions_for(topic)
         with timed():
@@ -127,9 +133,7 @@ async def produce_aiokafka(run: Run) -> None:
 def produce_kafka_python(run: Run) -> None:
     import kafka
 
-    producer = kafka.KafkaProducer(
-        bootstrap_servers=run.bootstrap, enable_idempotence=True, linger_ms=LINGER_MS, batch_size=run.batch_size
-    )
+    producer = kafka.KafkaProducer(bootstrap_servers=run.bootstrap, **run.tuned(batch_size=run.batch_size))
     send_all(run, producer)
     producer.close()
 
@@ -228,7 +232,8 @@ def measure(bootstrap: str, topic: str, action: str, client: str) -> float:
 
 
 def compare(bootstrap: str, given: argparse.Namespace) -> None:
-    print(f"{given.count:,} records of {given.size} bytes, batches of {given.batch_size}, medians of {given.runs}")
+    settings = "default settings" if given.defaults else f"batches of {given.batch_size}"
+    print(f"{given.count:,} records of {given.size} bytes, {settings}, medians of {given.runs}")
     for action in given.actions:
         seconds: dict[str, list[float]] = {client: [] for client in (*given.clients, REFERENCE)}
         with fresh_topic(bootstrap) as topic:
@@ -251,11 +256,12 @@ def main() -> None:
     parser.add_argument("--count", type=int, default=200_000)
     parser.add_argument("--size", type=int, default=200)
     parser.add_argument("--batch-size", type=int, default=128 * 1024)
+    parser.add_argument("--defaults", action="store_true")
     parser.add_argument("--runs", type=int, default=3)
     given = parser.parse_args()
     if given.work:
         action, client, topic = given.work
-        work(action, client, Run(given.bootstrap, topic, given.count, given.size, given.batch_size))
+        work(action, client, Run(given.bootstrap, topic, given.count, given.size, given.batch_size, given.defaults))
     elif given.bootstrap:
         compare(given.bootstrap, given)
     else:

@@ -31,12 +31,14 @@ class Handoff(Generic[ItemT]):
     def __init__(self, loop: asyncio.AbstractEventLoop, receive: Callable[[ItemT], None]) -> None:
         self._loop = loop
         self._receive = receive
-        self._items: deque[ItemT] = deque()
+        self.items: deque[ItemT] = deque()
         self._is_scheduled = False
+        #: A thread that finds no `items`, and then no `drains`, knows that `receive` has finished with all its items.
+        self.drains = 0
 
     def put(self, item: ItemT) -> None:
         """If the loop is closed, the item stays until the next `drain`."""
-        self._items.append(item)
+        self.items.append(item)
         if not self._is_scheduled:
             try:
                 self._is_scheduled = True
@@ -49,9 +51,13 @@ class Handoff(Generic[ItemT]):
     def drain(self) -> None:
         """Pass on the items that are waiting now."""
         self._is_scheduled = False
-        for _ in range(len(self._items)):
-            try:
-                item = self._items.popleft()
-            except IndexError:
-                return
-            self._receive(item)
+        self.drains += 1
+        try:
+            for _ in range(len(self.items)):
+                try:
+                    item = self.items.popleft()
+                except IndexError:
+                    return
+                self._receive(item)
+        finally:
+            self.drains -= 1

@@ -12,10 +12,11 @@ Source: KIP-98 and KIP-360 (sequences, a new epoch after a gap), KIP-91 (deliver
 """
 
 from collections import deque
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
+from client.producer.buffer_memory import BufferMemory
 from cluster.errors import ErrorCode, KafkaError
 from cluster.former_names import add_former_names
 from cluster.ids import TopicPartition
@@ -69,14 +70,13 @@ class Batch:
 
     __slots__ = (
         "_buffer",
-        "_builder",
-        "_stamped",
         "attempts",
-        "builder_size_bytes",
+        "builder",
         "created_ms",
         "in_flight",
         "last_error",
         "number",
+        "on_close",
         "partition",
         "record_count",
         "retry_at_ms",
@@ -104,33 +104,42 @@ class Batch:
         self.last_error: KafkaError | None = None
         #: Upper bound on the memory used by the records and their callbacks.
         self.size_bytes = 0
-        self._builder = BatchBuilder(compression=compression, transactional=transactional)
-        #: Uncompressed size of the batch, including its header.
-        self.builder_size_bytes = self._builder.size_bytes
+        self.builder = BatchBuilder(compression=compression, transactional=transactional)
+        #: Set while the batch is open. It brings `record_count`, `size_bytes` and `builder` up to date.
+        self.on_close: Callable[[], None] | None = None
         self._buffer: bytearray | None = None
-        self._stamped: tuple[ProducerId, int] | None = None
+
+    @property
+    def builder_size_bytes(self) -> int:
+        """Uncompressed size of the batch, including its header."""
+        return record_batch.HEADER_SIZE + len(self.builder.payload)
+
+    def close(self) -> None:
+        """End the appends that `OpenBatches` allows."""
+        if (on_close := self.on_close) is not None:
+            self.on_close = None
+            on_close()
 
     @property
     def encoded(self) -> bytearray:
         """The batch in wire format. No record can be appended after the first access."""
         if self._buffer is None:
-            self._buffer = self._builder.build()
+            self._buffer = self.builder.build()
         return self._buffer
 
     def append(self, record: RecordFields, size_bytes: int) -> int:
         """Append a record and return its zero-based index in the batch."""
         assert self._buffer is None, "the batch was sent"
-        self.builder_size_bytes = self._builder.append(record)
+        self.builder.append(record)
         self.size_bytes += size_bytes
         self.record_count += 1
         return self.record_count - 1
 
     def set_sequence(self, producer: ProducerId, base_sequence: int) -> None:
         """Write the producer id, epoch and base sequence into the header and update the checksum."""
-        if self._stamped == (producer, base_sequence):
+        self.builder.producer = (*producer, base_sequence)
+        if (buffer := self._buffer) is None:
             return
-        self._stamped = (producer, base_sequence)
-        buffer = self.encoded
         header = record_batch.unpack_header(buffer, 0)._replace(
             producer_id=producer.producer_id, producer_epoch=producer.epoch, base_sequence=base_sequence
         )
@@ -179,7 +188,7 @@ class Accumulator:
         #: The partitions that have a batch. The sender's passes look only at these.
         self._pending: dict[TopicPartition, _Partition] = {}
         self._producer: ProducerId | None = None
-        self._used_bytes = 0
+        self.memory = BufferMemory(settings.buffer_memory)
         self._next_number = 0
         #: Number of pending flushes. linger.ms is ignored while there is one.
         self.flushes = 0
@@ -197,12 +206,12 @@ class Accumulator:
 
     @property
     def used_bytes(self) -> int:
-        return self._used_bytes
+        return self.memory.size_bytes - self.memory.free_bytes
 
     @property
     def is_empty(self) -> bool:
         """Whether every record has been acknowledged or dropped."""
-        return self._used_bytes == 0
+        return not self._pending
 
     @property
     def needs_producer_id(self) -> bool:
@@ -226,7 +235,7 @@ class Accumulator:
 
     def has_capacity(self, size_bytes: int) -> bool:
         """Return whether a record of `size_bytes` fits. Any record fits into an empty buffer."""
-        return self._used_bytes + size_bytes <= self._settings.buffer_memory or self._used_bytes == 0
+        return size_bytes <= self.memory.free_bytes or self.is_empty
 
     def append(
         self, partition: TopicPartition, record: RecordFields, now_ms: int, size_bytes: int | None = None
@@ -238,6 +247,8 @@ class Accumulator:
         if state is None:
             state = self._partitions[partition] = _Partition()
         batch = state.queue[-1] if state.queue else None
+        if batch is not None:
+            batch.close()
         is_new = batch is None or batch.builder_size_bytes + size_bytes > self._settings.batch_size
         if is_new:
             settings = self._settings
@@ -249,29 +260,18 @@ class Accumulator:
             self._pending[partition] = state
         assert batch is not None
         record_index = batch.append(record, size_bytes)
-        self._used_bytes += size_bytes
+        self.memory.take(size_bytes)
         is_full = len(state.queue) > 1 or batch.builder_size_bytes >= self._settings.batch_size
         return Appended(batch, record_index, is_new, is_full)
 
-    def append_quietly(self, partition: TopicPartition, record: RecordFields, size_bytes: int) -> Batch | None:
-        """Append a record that has room and neither starts nor fills a batch, as most do, and return the batch."""
-        state = self._partitions.get(partition)
-        if state is None or not state.queue:
-            return None
-        batch, settings, used_bytes = state.queue[-1], self._settings, self._used_bytes + size_bytes
-        if batch.builder_size_bytes + size_bytes >= settings.batch_size or used_bytes > settings.buffer_memory:
-            return None
-        # `Batch.append`, without the cost of a call.
-        batch.builder_size_bytes = batch._builder.append(record)
-        batch.size_bytes += size_bytes
-        batch.record_count += 1
-        self._used_bytes = used_bytes
-        return batch
+    def last_batch(self, partition: TopicPartition) -> Batch:
+        """Return the batch to which a record has just been appended."""
+        return self._partitions[partition].queue[-1]
 
     def reserve(self, batch: Batch, size_bytes: int) -> None:
         """Count memory that is not sent, and is in use for as long as `batch` is pending."""
         batch.size_bytes += size_bytes
-        self._used_bytes += size_bytes
+        self.memory.take(size_bytes)
 
     def ready(self, now_ms: int) -> list[TopicPartition]:
         """Return the partitions that have a batch ready to send, oldest batch first."""
@@ -306,7 +306,8 @@ class Accumulator:
             batch = self._sendable(state, now_ms) if state is not None else None
             if state is None or batch is None:
                 continue
-            # A batch that does not fit must stay open for more records, so it is not encoded yet.
+            batch.close()
+            # A batch that does not fit must still take more records, so it is not encoded yet.
             size_bytes += batch.builder_size_bytes
             if drained and size_bytes > size_bytes_max:
                 break
@@ -376,7 +377,7 @@ class Accumulator:
             if state.producer is not None:
                 half.set_sequence(state.producer, (header.base_sequence + start) % _SEQUENCE_MODULUS)
             state.unacked.insert(state.unacked.index(batch), half)
-            self._used_bytes += half.size_bytes
+            self.memory.take(half.size_bytes)
             halves.append(half)
         self.reserve(halves[-1], batch.size_bytes - sum(half.size_bytes for half in halves))
         self._remove(batch)
@@ -452,9 +453,10 @@ class Accumulator:
         """Return the partition's next batch if it may be sent now, else None."""
         if self.needs_producer_id:
             return None
-        if state.must_renumber and any(batch.in_flight for batch in state.unacked):
+        flying = [batch.in_flight for batch in state.unacked]
+        if state.must_renumber and any(flying):
             return None
-        if any(not batch.in_flight for batch in state.unacked):
+        if not all(flying):
             oldest = state.unacked[0]
             return None if oldest.in_flight or now_ms < oldest.retry_at_ms else oldest
         in_flight_max = self._settings.max_in_flight if state.has_acked_batch or not self._settings.idempotent else 1
@@ -525,7 +527,8 @@ class Accumulator:
         if batch not in batches:
             return
         batches.remove(batch)
-        self._used_bytes -= batch.size_bytes
+        batch.close()
+        self.memory.release(batch.size_bytes)
         if not state.queue and not state.unacked:
             del self._pending[batch.partition]
         if state.has_gap and not state.unacked and not self._settings.transactional:

@@ -56,6 +56,7 @@ class Delivery:
     Awaiting raises the record's error. If the delivery is never awaited, a failure only shows in `Producer.counters`.
     """
 
+    # `_codec.c` sets these too.
     __slots__ = ("_outcome", "_partition", "_record_index", "_timestamp")
 
     def __init__(

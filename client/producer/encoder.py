@@ -30,7 +30,7 @@ class RecordEncoder:
         self._clock = clock
         self._serialize_key = converter("key_serializer", key_serializer, "serialize")
         self._serialize_value = converter("value_serializer", value_serializer, "serialize")
-        self._has_serializer = key_serializer is not None or value_serializer is not None
+        self.has_serializer = key_serializer is not None or value_serializer is not None
 
     def encode(
         self, topic: str, key: Any, value: Any, timestamp_ms: int | None, headers: HeaderPairs
@@ -43,7 +43,7 @@ class RecordEncoder:
         else:
             # The highest value is left out, because its difference from NO_TIMESTAMP does not fit into 64 bits.
             timestamp_ms = check_integer("timestamp_ms", timestamp_ms, NO_TIMESTAMP, INT64_MAX - 1)
-        if self._has_serializer:
+        if self.has_serializer:
             # A serializer's context has the encoded headers.
             bare = prepare_in_c(None, None, 0, headers) if _HAS_C else None
             headers = _encode_headers(headers) if bare is None else bare[0][3]

@@ -3,6 +3,9 @@
 A send that lacks metadata waits in its topic's queue, and one that lacks room in a queue for all topics. No send passes
 a queue that it belongs to. The queues hold records, not tasks, so the order in which callers resume does not matter.
 
+Most records go straight into an open batch. All batches close when a send begins to wait, and a batch opens only after
+a record that did not have to wait. So no record passes a queue that way either.
+
 Source: KIP-480 and KIP-794 (records without a key).
 """
 
@@ -20,8 +23,9 @@ from client.errors import closed_error, failure, timed_out
 from client.network.client import Cluster
 from client.network.metadata import TopicMetadata
 from client.network.retry import Deadline
-from client.producer.delivery import Delivery, OnDelivery
+from client.producer.delivery import ON_DELIVERY_BYTES, Delivery, OnDelivery
 from client.producer.encoder import HeaderPairs, RecordEncoder
+from client.producer.open_batches import APPENDS_IN_C, append_to_open
 from client.producer.partitioner import StickyPartition, hash_key, partition_by_name
 from client.producer.sender import Sender
 from client.producer.transactions import Phase, Transactions
@@ -58,7 +62,7 @@ class _Waiting:
 
 
 class Intake:
-    """Every record goes through `prepare`, in the caller's thread, and then through `admit`, on the loop."""
+    """A record that `append` declines goes through `prepare`, in the caller's thread, and `admit`, on the loop."""
 
     def __init__(
         self,
@@ -76,6 +80,10 @@ class Intake:
         self._transactions = transactions
         self._partitioner = partitioner
         self._uses_murmur2 = partitioner is None and config.partitioner == "murmur2_random"
+        self._open = sender.open_batches.by_topic
+        self._clock = cluster.clock
+        #: Whether `append_to_open` can do the work of `prepare`.
+        self.skips_prepare = APPENDS_IN_C and self._uses_murmur2 and not encoder.has_serializer
         self._routes: dict[str, _Routes] = {}
         self._without_metadata: dict[str, list[_Waiting]] = {}
         self._without_room: deque[_Waiting] = deque()
@@ -84,6 +92,43 @@ class Intake:
         self.is_closed = False
         sender.on_room = self._append_waiting
         cluster.subscribe(self._on_metadata)
+
+    def append(
+        self,
+        topic: str,
+        key: Any,
+        value: Any,
+        partition: int | None,
+        timestamp_ms: int | None,
+        headers: HeaderPairs,
+        on_delivery: OnDelivery | None,
+    ) -> Delivery | None:
+        """Put the arguments of `Producer.send` into an open batch, or change nothing and return None.
+
+        The caller adds `on_delivery` to the delivery. Raises KafkaError if the transaction has failed or is ending.
+        """
+        if (
+            not self.skips_prepare
+            or (key is None and partition is None)
+            or not (on_delivery is None or callable(on_delivery))
+            or type(topic) is not str
+            or (batches := self._open.get(topic)) is None
+        ):
+            return None
+        if self._transactions is not None:
+            # The partition of an open batch has joined this transaction, as no batch outlasts its transaction.
+            self._transactions.check_open()
+        record = key, value, self._clock.wall_ms() if timestamp_ms is None else timestamp_ms, headers
+        return append_to_open(batches, partition, record, 0 if on_delivery is None else ON_DELIVERY_BYTES)
+
+    def append_prepared(self, send: Send) -> Delivery | None:
+        """Like `append`, for the result of `prepare`. Any thread may call it if the append is made in C."""
+        target, _, record, topic, number, transaction, on_delivery = send
+        if self._transactions is not None and self._transactions.number != transaction:
+            return None
+        if target is None or (batches := self._open.get(topic)) is None:
+            return None
+        return append_to_open(batches, number, record, 0 if on_delivery is None else ON_DELIVERY_BYTES)
 
     def prepare(
         self,
@@ -130,8 +175,14 @@ class Intake:
         if target is not None and not self._without_room and topic not in self._without_metadata:
             if transaction:
                 self._join(target, transaction)
-            delivery = self._sender.append(target, record, size_bytes, on_delivery)
-            if delivery is not None:
+            if delivery := self.append_prepared(send):
+                self._sender.open_batches.update_counters()
+                if on_delivery is not None:
+                    delivery.add_done_callback(on_delivery)
+                return delivery
+            if delivery := self._sender.append(target, record, size_bytes, on_delivery):
+                if (routes := self._routes.get(topic)) is not None:
+                    self._sender.open_last_batch(target, len(routes.partitions))
                 return delivery
         return self._enqueue(send)
 
@@ -159,6 +210,7 @@ class Intake:
     def close(self) -> None:
         """Admit no more records."""
         self.is_closed = True
+        self._sender.open_batches.close_all()
         self.refuse_waiting(closed_error("producer"))
 
     def _join(self, target: TopicPartition, transaction: int) -> None:
@@ -173,6 +225,7 @@ class Intake:
         return [each for queue in (self._without_room, *self._without_metadata.values()) for each in queue]
 
     def _enqueue(self, send: Send) -> "asyncio.Future[Delivery]":
+        self._sender.open_batches.close_all()
         _, size_bytes, _, topic, partition, _, _ = send
         deadline, size_max = self._cluster.deadline(self._config.max_block_ms), self._config.max_request_size
         waiting = _Waiting(send, deadline, asyncio.get_running_loop().create_future())
@@ -218,6 +271,7 @@ class Intake:
             except Exception as error:
                 # That includes the exceptions of the program's partitioner.
                 self._refuse(waiting, error)
+        self._sender.open_batches.close_all()
         self._without_room.append(waiting)
         self._append_waiting()
         if not waiting.admission.done():
@@ -265,6 +319,7 @@ class Intake:
     # Partitions.
 
     def _on_metadata(self) -> None:
+        self._sender.open_batches.close_all()
         topics = self._cluster.metadata.topics
         self._routes = {name: self._update_routes(topics[name]) for name in list(self._routes) if name in topics}
 

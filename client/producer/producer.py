@@ -118,6 +118,11 @@ class Producer(Generic[SentKeyT, SentValueT]):
         and changes nothing. A call that raises has not queued its record; one that is cancelled may have.
         """
         intake = self._intake
+        if appended := intake.append(topic, key, value, partition, timestamp_ms, headers, on_delivery):
+            self._sender.open_batches.update_counters()
+            if on_delivery is not None:
+                appended.add_done_callback(on_delivery)
+            return appended
         delivery = intake.admit(intake.prepare(topic, key, value, partition, timestamp_ms, headers, on_delivery))
         if not isinstance(delivery, Delivery):
             return await delivery

@@ -22,6 +22,7 @@ from client.network.problem_log import log
 from client.network.retry import STALE_METADATA, TRANSIENT, backoff_ms
 from client.producer.accumulator import Accumulator, AccumulatorSettings, Batch, ProducerId
 from client.producer.delivery import NO_OFFSET, ON_DELIVERY_BYTES, BatchAck, Counters, Delivery, OnDelivery
+from client.producer.open_batches import OpenBatches
 from client.producer.transaction_session import TransactionSession
 from client.producer.transactions import (
     CONCURRENT_TXN_BACKOFF_MS,
@@ -52,6 +53,9 @@ _VERSION_WITHOUT_IMPLICIT_ADD: Final = 11
 #: A pass of the sender looks at every pending partition. A loop of sends yields to the sender once it has started a
 #: batch for every this many of them, so that the cost for a batch does not grow with the partitions.
 _PARTITIONS_PER_NEW_BATCH: Final = 8
+#: A request takes one batch of each partition. So a loop of sends that has filled a batch goes on to fill those of the
+#: other partitions before it yields, unless the last pass is this old.
+_FILL_MS: Final = 3
 _TOO_LARGE: Final = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
 #: The process that started each sender. A forked child must not send its parent's records.
 _process_ids: Final[WeakKeyDictionary["Sender", int]] = WeakKeyDictionary()
@@ -90,10 +94,14 @@ class Sender:
         self._topic_ids: dict[str, Uuid] = {}
         self._wake = Wakeup()
         self._batches_since_pass = 0
+        self._filled_since_pass: set[TopicPartition] = set()
+        self._pass_ms = 0
         self._job = cluster.background.job(self._run, "producer sender")
         self._loop: asyncio.AbstractEventLoop | None = None
         self._last_error: KafkaError | None = None
         self.counters = Counters()
+        batch_bytes_max = min(config.batch_size, config.max_request_size)
+        self.open_batches = OpenBatches(self._accumulator.memory, self.counters, batch_bytes_max)
         cluster.subscribe(self._on_metadata)
         cluster.topics_in_use.writers.append(self._accumulator.pending_topics)
 
@@ -112,20 +120,16 @@ class Sender:
         self, partition: TopicPartition, record: RecordFields, size_bytes: int, on_delivery: OnDelivery | None
     ) -> Delivery | None:
         """Queue a record, or return None if there is no room for it."""
-        if on_delivery is not None and not self._accumulator.has_capacity(size_bytes + ON_DELIVERY_BYTES):
+        if not self._accumulator.has_capacity(size_bytes if on_delivery is None else size_bytes + ON_DELIVERY_BYTES):
             return None
-        batch = self._accumulator.append_quietly(partition, record, size_bytes)
-        if batch is None:
-            if not self._accumulator.has_capacity(size_bytes):
-                return None
-            loop = self._start()
-            batch, _, is_new, is_full = self._accumulator.append(partition, record, self._clock.now_ms(), size_bytes)
-            if is_new:
-                self._outcomes[batch.number] = loop.create_future()
-                self._batches_since_pass += 1
-                self._cluster.use(partition.topic)
-            pending = self._accumulator.pending_partition_count
-            self.needs_turn = is_full or self._batches_since_pass * _PARTITIONS_PER_NEW_BATCH >= pending
+        loop = self._start()
+        batch, _, is_new, is_full = self._accumulator.append(partition, record, self._clock.now_ms(), size_bytes)
+        if is_new:
+            self._outcomes[batch.number] = loop.create_future()
+            self._batches_since_pass += 1
+            self._cluster.use(partition.topic)
+        if is_new or is_full:
+            self.needs_turn |= self._is_turn_due(batch, is_full=is_full)
             self._wake.set()
         self.counters.pending += 1
         delivery = Delivery(self._outcomes[batch.number], partition, batch.record_count - 1, record[2])
@@ -133,6 +137,21 @@ class Sender:
             self._accumulator.reserve(batch, ON_DELIVERY_BYTES)
             delivery.add_done_callback(on_delivery)
         return delivery
+
+    def _is_turn_due(self, batch: Batch, *, is_full: bool) -> bool:
+        """`batch` is new, or `is_full` says that it or the batch before it is full."""
+        pending, filled = self._accumulator.pending_partition_count, self._filled_since_pass
+        if not is_full:
+            return self._batches_since_pass * _PARTITIONS_PER_NEW_BATCH >= pending
+        if batch.partition in filled or batch.builder_size_bytes >= self._config.batch_size:
+            return True
+        filled.add(batch.partition)
+        return len(filled) >= pending or batch.created_ms >= self._pass_ms + _FILL_MS
+
+    def open_last_batch(self, partition: TopicPartition, partition_count: int) -> None:
+        """Open the batch to which a record has just been appended."""
+        batch = self._accumulator.last_batch(partition)
+        self.open_batches.open(batch, self._outcomes[batch.number], partition_count)
 
     def outcomes(self) -> "list[asyncio.Future[BatchAck]]":
         """Return a future for each batch that is neither acknowledged nor has failed."""
@@ -163,6 +182,7 @@ class Sender:
 
     def report_unsent(self, reason: str) -> None:
         """Log the number of pending records, which are lost for `reason`. No rate limit applies."""
+        self.open_batches.update_counters()
         if self.counters.pending:
             cause = "" if self.trouble is None else f": {self.trouble}"
             records = "1 record was" if self.counters.pending == 1 else f"{self.counters.pending} records were"
@@ -204,7 +224,7 @@ class Sender:
 
     @property
     def free_bytes(self) -> int:
-        return self._config.buffer_memory - self._accumulator.used_bytes
+        return self._accumulator.memory.free_bytes
 
     def set_buffer_waiters(self, has_waiters: bool) -> None:
         """No batch lingers while a send waits for room."""
@@ -264,7 +284,8 @@ class Sender:
                 await self._wake.wait_at_most(self._clock, event_ms - now_ms)
 
     def _pass(self, now_ms: int) -> None:
-        self._batches_since_pass, self.needs_turn = 0, False
+        self._batches_since_pass, self._pass_ms, self.needs_turn = 0, now_ms, False
+        self._filled_since_pass.clear()
         if not self._accumulator.is_empty:
             self._cluster.background.check()
         for batch in self._accumulator.expire(now_ms):

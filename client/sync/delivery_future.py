@@ -27,17 +27,20 @@ class _StateOnDemand:
 
 
 class DeliveryFuture(Future[RecordMetadata]):
-    """It cannot be cancelled, because a queued record cannot be recalled."""
+    """It cannot be cancelled, because a queued record cannot be recalled.
+
+    Its creator sets the slots, because a constructor in Python would slow down every `send`.
+    """
 
     __slots__ = ("_is_used", "_source", "_thread")
     _completion: threading.Lock
+    _thread: LoopThread
+    #: None until the record has reached the producer, or has failed to.
+    _source: Delivery | Exception | None
+    #: Whether `_state` and the other attributes of a `Future` exist.
+    _is_used: bool
 
-    def __init__(self, thread: LoopThread) -> None:
-        self._thread = thread
-        #: None until the loop has passed the record to the producer, or has failed to.
-        self._source: Delivery | Exception | None = None
-        #: Whether `_state` and the other attributes of a `Future` exist.
-        self._is_used = False
+    __init__ = object.__init__
 
     def set_source(self, source: Delivery | Exception) -> None:
         """Called once, on the loop."""

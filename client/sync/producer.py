@@ -1,11 +1,14 @@
 """The blocking producer.
 
-A round trip to the loop's thread costs many times as much as a record. So `send` prepares a record in the caller's
-thread, and hands it over without waiting. Only a caller whose record may need metadata or room takes the round trip.
+A round trip to the loop's thread costs many times as much as a record. So the caller's thread appends a record to an
+open batch itself, or else prepares it and hands it over without waiting. Until the loop has admitted that record, later
+ones are handed over too, which keeps their order. A caller whose record may need metadata or room takes the round trip.
 """
 
 import asyncio
+import sysconfig
 import threading
+import time
 from collections.abc import Iterator, Mapping
 from concurrent.futures import Future
 from contextlib import contextmanager, suppress
@@ -20,6 +23,7 @@ from client.producer import producer
 from client.producer.delivery import ON_DELIVERY_BYTES, Counters, Delivery, OnDelivery, RecordMetadata
 from client.producer.encoder import HeaderPairs
 from client.producer.intake import Partitioner, Send
+from client.producer.open_batches import APPENDS_IN_C, append_to_open
 from client.producer.sender import EXIT_FLUSH_MS
 from client.serializers import AnySerializer, SentKeyT, SentValueT
 from client.sync.delivery_future import DeliveryFuture
@@ -31,17 +35,40 @@ from cluster.errors import KafkaError
 
 #: After this many bytes, `send` waits for the loop. That bounds the memory, and gives the loop the interpreter lock.
 _HANDED_OVER_BYTES_MAX: Final = 256 * 1024
+#: Only the interpreter lock makes an append atomic, and only in C.
+_THREADS_APPEND: Final = APPENDS_IN_C and not sysconfig.get_config_var("Py_GIL_DISABLED")
+#: So many appends save the time of one round trip, in which the loop opens the next batch.
+_APPENDS_PER_ROUND_TRIP: Final = 100
+#: Batches tend to end together. With a few more records, one round trip opens those of several partitions.
+_RECORDS_BEFORE_ROUND_TRIP: Final = 30
+_SAVED_APPENDS_MAX: Final = 10 * _APPENDS_PER_ROUND_TRIP
 
 
 class _Sends:
-    """Takes the sends of all threads to `Intake.admit`, in their order. Its methods run on the loop."""
+    """Takes the sends of all threads to `Intake.admit`, in their order. Most methods run on the loop."""
 
     def __init__(self, inner: producer.Producer[Any, Any], thread: LoopThread) -> None:
         self._intake, self._sender, self._thread = inner._intake, inner._sender, thread
         self.handoff = Handoff(thread.loop, self._admit)
         #: How much more may be handed over before a caller waits. An estimate, as threads change it without a lock.
         self.credit_bytes = 0
-        self._intake.collect = self.handoff.drain
+        is_plain = self._intake.skips_prepare and inner._transactions is None
+        #: The open batches, if they can take the arguments of `send` as they are.
+        self.plain_batches = self._sender.open_batches.by_topic if is_plain else {}
+        #: The appends of threads that have not paid for a round trip yet. An estimate too.
+        self.appends = 0
+        self._intake.collect = self._collect
+
+    def _collect(self) -> None:
+        self.handoff.drain()
+        self._sender.open_batches.update_counters()
+
+    def on_declined(self, size_bytes: int) -> None:
+        """In the caller's thread: no open batch has taken a record. If batches are large, wait for the next one."""
+        self.credit_bytes = min(self.credit_bytes, self._intake.free_bytes)
+        if self.appends >= _APPENDS_PER_ROUND_TRIP:
+            self.appends = min(self.appends, _SAVED_APPENDS_MAX) - _APPENDS_PER_ROUND_TRIP
+            self.credit_bytes = min(self.credit_bytes, _RECORDS_BEFORE_ROUND_TRIP * size_bytes)
 
     async def admit_waiting(self, send: Send, future: DeliveryFuture) -> None:
         """Admit the record of a caller that waits, and gets the errors."""
@@ -157,16 +184,34 @@ class Producer(Facade[producer.Producer[SentKeyT, SentValueT]], Generic[SentKeyT
         sends, thread = self._sends, self._thread
         if thread.is_stopped:
             raise closed_error("producer")
+        future: DeliveryFuture = DeliveryFuture()
+        future._thread, future._source, future._is_used = thread, None, False
+        handoff = sends.handoff
+        is_idle = not handoff.items and not handoff.drains
+        # Only the loop can add a callback to a delivery.
+        may_append = is_idle and _THREADS_APPEND and on_delivery is None
+        if may_append and type(topic) is str and (batches := sends.plain_batches.get(topic)) is not None:
+            # `Intake.append`, without the cost of two calls.
+            record = key, value, time.time_ns() // 1_000_000 if timestamp_ms is None else timestamp_ms, headers
+            if (delivery := append_to_open(batches, partition, record, 0)) is not None:
+                sends.appends += 1
+                future._source = delivery
+                return future
         send = intake.prepare(topic, key, value, partition, timestamp_ms, headers, on_delivery)
-        future = DeliveryFuture(thread)
+        if may_append and (delivery := intake.append_prepared(send)) is not None:
+            sends.appends += 1
+            future._source = delivery
+            return future
+        if is_idle:
+            sends.on_declined(send[1])
         sends.credit_bytes -= send[1] if on_delivery is None else send[1] + ON_DELIVERY_BYTES
         if (send[0] is None or sends.credit_bytes < 0) and self._may_wait():
             thread.wait(sends.admit_waiting(send, future))
         else:
-            sends.handoff.put((send, future))
+            handoff.put((send, future))
             if intake.is_closed:
                 # Another thread is closing the producer, and its loop may not look at the record any more.
-                sends.handoff.drain()
+                handoff.drain()
         return future
 
     def _may_wait(self) -> bool:

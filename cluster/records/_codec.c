@@ -103,14 +103,9 @@ static inline uint32_t little_endian(const uint8_t *data, Py_ssize_t size)
 }
 
 /* The murmur2 hash, as in client/producer/partitioner.py. */
-static PyObject *hash_key(PyObject *module, PyObject *key)
+static uint32_t murmur2(const uint8_t *data, Py_ssize_t left)
 {
     const uint32_t multiplier = 0x5BD1E995;
-    Py_buffer view;
-    if (PyObject_GetBuffer(key, &view, PyBUF_SIMPLE) < 0)
-        return NULL;
-    const uint8_t *data = view.buf;
-    Py_ssize_t left = view.len;
     uint32_t hash = 0x9747B28C ^ (uint32_t)left;
     for (; left >= 4; data += 4, left -= 4) {
         uint32_t word = little_endian(data, 4) * multiplier;
@@ -119,11 +114,20 @@ static PyObject *hash_key(PyObject *module, PyObject *key)
     if (left)
         hash = (hash ^ little_endian(data, left)) * multiplier;
     hash = (hash ^ hash >> 13) * multiplier;
-    PyBuffer_Release(&view);
-    return PyLong_FromUnsignedLong((hash ^ hash >> 15) & 0x7FFFFFFF);
+    return (hash ^ hash >> 15) & 0x7FFFFFFF;
 }
 
-/* Writing. Each record is written twice: first without a buffer, to check its types and to measure it. */
+static PyObject *hash_key(PyObject *module, PyObject *key)
+{
+    Py_buffer view;
+    if (PyObject_GetBuffer(key, &view, PyBUF_SIMPLE) < 0)
+        return NULL;
+    uint32_t hash = murmur2(view.buf, view.len);
+    PyBuffer_Release(&view);
+    return PyLong_FromUnsignedLong(hash);
+}
+
+/* Writing. Each record is written twice: first without a buffer, to measure it. */
 
 typedef struct {
     char *buffer;
@@ -148,43 +152,93 @@ static inline void write_data(Writer *writer, const char *data, Py_ssize_t size)
     writer->size += size;
 }
 
-/* Only immutable types are taken, so that the second pass writes exactly what the first has measured. */
-static inline bool write_field(Writer *writer, PyObject *field)
+/* The bytes of a field, borrowed from its object. The size of null is -1. */
+typedef struct {
+    const char *data;
+    Py_ssize_t size;
+} Span;
+
+enum { SPANS_MAX = 2 + 2 * 64 };
+
+typedef struct {
+    Py_ssize_t size, count; /* `size` is that of `prepare_record` */
+    Span spans[SPANS_MAX]; /* key, value, and the name and value of each header */
+} Fields;
+
+/* An initializer would also fill all spans. */
+static inline void clear_fields(Fields *fields)
 {
-    if (field == Py_None)
-        write_varint(writer, -1);
-    else if (PyBytes_CheckExact(field))
-        write_data(writer, writer->buffer ? PyBytes_AsString(field) : NULL, Py_SIZE(field));
-    else
+    fields->size = RECORD_OVERHEAD_MAX;
+    fields->count = 0;
+}
+
+static inline bool add_field(Fields *fields, PyObject *given)
+{
+    Span span = {NULL, -1};
+    if (PyBytes_CheckExact(given))
+        span = (Span){PyBytes_AsString(given), Py_SIZE(given)};
+    else if (PyUnicode_CheckExact(given))
+        span.data = PyUnicode_AsUTF8AndSize(given, &span.size);
+    if ((!span.data && given != Py_None) || fields->count == SPANS_MAX)
         return false;
+    fields->spans[fields->count++] = span;
+    fields->size += span.data ? span.size : 0;
     return true;
 }
 
-static bool write_header(Writer *writer, PyObject *header)
+static inline bool add_header(Fields *fields, PyObject *name, PyObject *value)
 {
-    if (!PyTuple_CheckExact(header) || Py_SIZE(header) != 2 || !PyUnicode_CheckExact(PyTuple_GetItem(header, 0)))
-        return false;
-    Py_ssize_t size;
-    const char *name = PyUnicode_AsUTF8AndSize(PyTuple_GetItem(header, 0), &size);
-    if (!name)
-        return false;
-    write_data(writer, name, size);
-    return write_field(writer, PyTuple_GetItem(header, 1));
+    fields->size += HEADER_OVERHEAD_MAX;
+    return PyUnicode_CheckExact(name) && add_field(fields, name) && add_field(fields, value);
 }
 
-static bool write_body(Writer *writer, int64_t timestamp_delta, int64_t offset_delta, PyObject *const *fields)
+/* The spans are valid until Python code runs, which may change a dict or a list. */
+static bool add_headers(Fields *fields, PyObject *given)
 {
-    PyObject *key = fields[0], *value = fields[1], *headers = fields[2];
+    if (PyDict_CheckExact(given)) {
+        PyObject *name, *value;
+        for (Py_ssize_t position = 0; PyDict_Next(given, &position, &name, &value);)
+            if (!add_header(fields, name, value))
+                return false;
+        return true;
+    }
+    if (!PyList_CheckExact(given) && !PyTuple_CheckExact(given))
+        return given == Py_None;
+    for (Py_ssize_t index = 0; index < Py_SIZE(given); index++) {
+        PyObject *pair = PyList_CheckExact(given) ? PyList_GetItem(given, index) : PyTuple_GetItem(given, index);
+        if (!PyTuple_CheckExact(pair) || Py_SIZE(pair) != 2
+            || !add_header(fields, PyTuple_GetItem(pair, 0), PyTuple_GetItem(pair, 1)))
+            return false;
+    }
+    return true;
+}
+
+static inline void write_spans(Writer *writer, int64_t timestamp_delta, int64_t offset_delta, const Fields *fields)
+{
     write_varint(writer, 0); /* attributes */
     write_varint(writer, timestamp_delta);
     write_varint(writer, offset_delta);
-    if (!write_field(writer, key) || !write_field(writer, value) || !PyTuple_CheckExact(headers))
+    for (Py_ssize_t index = 0; index < fields->count; index++) {
+        if (fields->spans[index].data)
+            write_data(writer, fields->spans[index].data, fields->spans[index].size);
+        else
+            write_varint(writer, -1);
+        if (index == 1)
+            write_varint(writer, fields->count / 2 - 1);
+    }
+}
+
+static bool write_record(PyObject *payload, int64_t timestamp_delta, int64_t offset_delta, const Fields *fields)
+{
+    Writer body = {NULL, 0}, prefix = {NULL, 0};
+    write_spans(&body, timestamp_delta, offset_delta, fields);
+    write_varint(&prefix, body.size);
+    Py_ssize_t start = PyByteArray_Size(payload);
+    if (PyByteArray_Resize(payload, start + prefix.size + body.size) < 0)
         return false;
-    Py_ssize_t count = Py_SIZE(headers);
-    write_varint(writer, count);
-    for (Py_ssize_t index = 0; index < count; index++)
-        if (!write_header(writer, PyTuple_GetItem(headers, index)))
-            return false;
+    Writer out = {PyByteArray_AsString(payload), start};
+    write_varint(&out, body.size);
+    write_spans(&out, timestamp_delta, offset_delta, fields);
     return true;
 }
 
@@ -196,20 +250,122 @@ static PyObject *append_record(PyObject *module, PyObject *const *arguments, Py_
     for (int index = 0; index < 2; index++)
         if ((deltas[index] = PyLong_AsLongLong(arguments[1 + index])) == -1 && PyErr_Occurred())
             goto decline;
-    Writer body = {NULL, 0}, prefix = {NULL, 0};
-    if (!write_body(&body, deltas[0], deltas[1], arguments + 3))
-        goto decline;
-    write_varint(&prefix, body.size);
-    Py_ssize_t start = PyByteArray_Size(arguments[0]);
-    if (PyByteArray_Resize(arguments[0], start + prefix.size + body.size) < 0)
-        return NULL;
-    Writer out = {PyByteArray_AsString(arguments[0]), start};
-    write_varint(&out, body.size);
-    write_body(&out, deltas[0], deltas[1], arguments + 3);
-    return PyBool_FromLong(true);
+    Fields fields;
+    clear_fields(&fields);
+    if (add_field(&fields, arguments[3]) && add_field(&fields, arguments[4]) && add_headers(&fields, arguments[5])
+        && write_record(arguments[0], deltas[0], deltas[1], &fields))
+        return PyBool_FromLong(true);
 decline:
     PyErr_Clear();
     return PyBool_FromLong(false);
+}
+
+/* Appending to a producer's open batch, as in client/producer/open_batches.py. NULL or false declines. */
+
+enum { PAYLOAD, NUMBERS, TOTALS, OUTCOME, PARTITION, DELIVERY_TYPE, OPEN_BATCH_FIELDS };
+
+typedef struct {
+    int64_t record_count, max_timestamp, added_bytes, base_timestamp, payload_bytes_max;
+} Numbers;
+
+typedef struct {
+    int64_t allowed_bytes, appended_bytes, appended_records;
+} Totals;
+
+enum { DELIVERY_SLOTS = 4 };
+static const char *const DELIVERY_SLOT_NAMES[] = {"_outcome", "_partition", "_record_index", "_timestamp"};
+
+typedef struct {
+    PyObject *delivery_slots[DELIVERY_SLOTS];
+} ModuleState;
+
+/* The result is borrowed. */
+static PyObject *choose_batch(PyObject *batches, PyObject *partition, Span key)
+{
+    Py_ssize_t count = PyList_Size(batches), number = -1;
+    if (PyLong_CheckExact(partition))
+        number = PyLong_AsSsize_t(partition);
+    else if (partition == Py_None && key.data && count)
+        number = murmur2((const uint8_t *)key.data, key.size) % count;
+    PyObject *batch = number >= 0 && number < count ? PyList_GetItem(batches, number) : Py_None;
+    return PyTuple_Check(batch) && Py_SIZE(batch) == OPEN_BATCH_FIELDS ? batch : NULL;
+}
+
+/* The memory of an array of exactly this size. It is valid until Python code runs. */
+static void *memory_of(PyObject *array, Py_ssize_t size)
+{
+    Py_buffer view;
+    if (PyObject_GetBuffer(array, &view, PyBUF_WRITABLE) < 0)
+        return NULL;
+    void *memory = view.len == size ? view.buf : NULL;
+    PyBuffer_Release(&view);
+    return memory;
+}
+
+static bool fill_delivery(ModuleState *state, PyObject *delivery, PyObject *batch, int64_t index, PyObject *timestamp)
+{
+    PyObject *place = PyLong_FromLongLong(index);
+    PyObject *values[] = {PyTuple_GetItem(batch, OUTCOME), PyTuple_GetItem(batch, PARTITION), place, timestamp};
+    bool is_filled = place != NULL;
+    for (int slot = 0; is_filled && slot < DELIVERY_SLOTS; slot++)
+        is_filled = PyObject_GenericSetAttr(delivery, state->delivery_slots[slot], values[slot]) == 0;
+    Py_XDECREF(place);
+    return is_filled;
+}
+
+static inline bool is_timestamp(int64_t value)
+{
+    return value >= -1 && value < INT64_MAX;
+}
+
+/* No Python code runs in here, so no other thread changes the batch between the checks and the counters. */
+static bool append_fields(ModuleState *state, PyObject *batch, const Fields *fields, PyObject *given_timestamp,
+                          Py_ssize_t extra_bytes, PyObject *delivery)
+{
+    PyObject *payload = PyTuple_GetItem(batch, PAYLOAD);
+    Numbers *numbers = memory_of(PyTuple_GetItem(batch, NUMBERS), sizeof(Numbers));
+    Totals *totals = numbers ? memory_of(PyTuple_GetItem(batch, TOTALS), sizeof(Totals)) : NULL;
+    if (!totals || !PyByteArray_CheckExact(payload) || !PyLong_CheckExact(given_timestamp))
+        return false;
+    int overflow;
+    int64_t timestamp = PyLong_AsLongLongAndOverflow(given_timestamp, &overflow);
+    int64_t memory = fields->size + extra_bytes;
+    if (overflow || !is_timestamp(timestamp) || !is_timestamp(numbers->base_timestamp)
+        || totals->appended_bytes + memory > totals->allowed_bytes
+        || PyByteArray_Size(payload) + fields->size >= numbers->payload_bytes_max
+        || !fill_delivery(state, delivery, batch, numbers->record_count, given_timestamp)
+        || !write_record(payload, timestamp - numbers->base_timestamp, numbers->record_count, fields))
+        return false;
+    numbers->record_count++;
+    if (timestamp > numbers->max_timestamp)
+        numbers->max_timestamp = timestamp;
+    numbers->added_bytes += memory;
+    totals->appended_bytes += memory;
+    totals->appended_records++;
+    return true;
+}
+
+static PyObject *append_to_open(PyObject *module, PyObject *const *arguments, Py_ssize_t count)
+{
+    if (count != 4 || !PyList_CheckExact(arguments[0]) || !PyTuple_Check(arguments[2]) || Py_SIZE(arguments[2]) != 4)
+        return PyErr_Format(PyExc_TypeError, "append_to_open() takes a list, a partition, a record and extra bytes");
+    PyObject *given = arguments[2], *batch = NULL, *delivery = NULL;
+    Py_ssize_t extra_bytes = PyLong_AsSsize_t(arguments[3]);
+    Fields fields;
+    clear_fields(&fields);
+    /* An allocation may run finalizers, so the delivery is allocated before the headers are read. */
+    bool is_appended = extra_bytes >= 0 && add_field(&fields, PyTuple_GetItem(given, 0))
+        && (batch = Py_XNewRef(choose_batch(arguments[0], arguments[1], fields.spans[0])))
+        && PyType_Check(PyTuple_GetItem(batch, DELIVERY_TYPE))
+        && (delivery = PyType_GenericAlloc((PyTypeObject *)PyTuple_GetItem(batch, DELIVERY_TYPE), 0))
+        && add_field(&fields, PyTuple_GetItem(given, 1)) && add_headers(&fields, PyTuple_GetItem(given, 3))
+        && append_fields(PyModule_GetState(module), batch, &fields, PyTuple_GetItem(given, 2), extra_bytes, delivery);
+    Py_XDECREF(batch);
+    if (is_appended)
+        return delivery;
+    Py_XDECREF(delivery);
+    PyErr_Clear();
+    return Py_NewRef(Py_None);
 }
 
 /* Reading. A function that returns NULL without an exception has found malformed input. */
@@ -369,11 +525,34 @@ static PyMethodDef functions[] = {
     {"hash_key", hash_key, METH_O, "The murmur2 hash of a key, without its sign bit."},
     {"append_record", (PyCFunction)(void (*)(void))append_record, METH_FASTCALL,
      "Append a record to a payload. Return False, changing nothing, if a field has an unusual type."},
+    {"append_to_open", (PyCFunction)(void (*)(void))append_to_open, METH_FASTCALL,
+     "Append a record to its open batch and return its delivery; None, changing nothing, if that is not possible."},
     {"read_payload", read_payload, METH_VARARGS, "The records of a payload; None if it is empty or malformed."},
     {NULL, NULL, 0, NULL},
 };
 
-static PyModuleDef definition = {PyModuleDef_HEAD_INIT, .m_name = "_codec", .m_methods = functions};
+static int create_state(PyObject *module)
+{
+    ModuleState *state = PyModule_GetState(module);
+    for (int slot = 0; slot < DELIVERY_SLOTS; slot++)
+        if (!(state->delivery_slots[slot] = PyUnicode_InternFromString(DELIVERY_SLOT_NAMES[slot])))
+            return -1;
+    return 0;
+}
+
+static void free_state(void *module)
+{
+    ModuleState *state = PyModule_GetState(module);
+    for (int slot = 0; slot < DELIVERY_SLOTS; slot++)
+        Py_CLEAR(state->delivery_slots[slot]);
+}
+
+static PyModuleDef_Slot slots[] = {{Py_mod_exec, create_state}, {0, NULL}};
+
+static PyModuleDef definition = {
+    PyModuleDef_HEAD_INIT, .m_name = "_codec", .m_size = sizeof(ModuleState), .m_methods = functions,
+    .m_slots = slots, .m_free = free_state,
+};
 
 PyMODINIT_FUNC PyInit__codec(void)
 {

@@ -248,38 +248,44 @@ class BatchBuilder:
         if control:
             self._attributes |= batch.CONTROL_BIT
         self._compression = compression
-        self._producer = (producer_id, producer_epoch, base_sequence)
-        self._payload = bytearray()
-        self._base_timestamp = batch.NO_TIMESTAMP
+        #: The id, the epoch and the base sequence.
+        self.producer = (producer_id, producer_epoch, base_sequence)
+        self.payload = bytearray()
+        self.base_timestamp = batch.NO_TIMESTAMP
         self._max_timestamp = batch.NO_TIMESTAMP
         self.record_count = 0
 
     @property
     def size_bytes(self) -> int:
         """The current uncompressed size of the batch."""
-        return batch.HEADER_SIZE + len(self._payload)
+        return batch.HEADER_SIZE + len(self.payload)
 
     def append(self, record: RecordFields) -> int:
         """Append a record, and return the new `size_bytes`. Its offset delta is its index in the batch."""
         key, value, timestamp, headers = record
         index = self.record_count
-        base = self._base_timestamp if index else timestamp
-        if not (HAS_C_CODEC and append_in_c(self._payload, timestamp - base, index, key, value, headers)):
-            append_in_python(self._payload, timestamp - base, index, key, value, headers)
-        self._base_timestamp = base
+        base = self.base_timestamp if index else timestamp
+        if not (HAS_C_CODEC and append_in_c(self.payload, timestamp - base, index, key, value, headers)):
+            append_in_python(self.payload, timestamp - base, index, key, value, headers)
+        self.base_timestamp = base
         if timestamp > self._max_timestamp:
             self._max_timestamp = timestamp
         self.record_count = index + 1
-        return batch.HEADER_SIZE + len(self._payload)
+        return batch.HEADER_SIZE + len(self.payload)
+
+    def on_payload_extended(self, record_count: int, max_timestamp: int) -> None:
+        """The caller has appended records to `payload`, which now has `record_count`."""
+        self.record_count = record_count
+        self._max_timestamp = max(self._max_timestamp, max_timestamp)
 
     def build(self, base_offset: int = 0, leader_epoch: int = batch.NO_LEADER_EPOCH) -> bytearray:
         """Return the finished batch with its checksum. At least one record must have been appended."""
         assert self.record_count > 0, "a batch has at least one record"
-        payload = compress(self._compression, self._payload) if self._compression else self._payload
+        payload = compress(self._compression, self.payload) if self._compression else self.payload
         count = self.record_count
         header = batch.HEADER.pack(
             base_offset, batch.BATCH_LENGTH_MIN + len(payload), leader_epoch, batch.MAGIC, _NO_CRC, self._attributes,
-            count - 1, self._base_timestamp, self._max_timestamp, *self._producer, count,
+            count - 1, self.base_timestamp, self._max_timestamp, *self.producer, count,
         )  # fmt: skip
         return _sealed(header, payload)
 

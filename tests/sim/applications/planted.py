@@ -5,7 +5,7 @@ import textwrap
 from contextlib import contextmanager
 from typing import NamedTuple
 
-from client import offsets
+from client import offsets, sync
 from client.consumer.consumer import Consumer
 from client.consumer.fetcher import Fetcher
 from client.consumer.last_records import LastRecords
@@ -20,6 +20,7 @@ from client.network.client import Cluster
 from client.network.dialer import Dialer
 from client.producer.accumulator import Accumulator
 from client.producer.intake import Intake
+from client.producer.open_batches import OpenBatches
 from client.producer.producer import Producer
 from client.producer.sender import Sender
 
@@ -50,6 +51,12 @@ class Fault(NamedTuple):
 FAULTS = {
     "writer": [
         Fault("a send passes those that wait", Intake.admit, "not self._without_room", "True"),
+        Fault(
+            "batches stay open while a send waits",
+            OpenBatches.close_all,
+            "for batch in",
+            "return\n        for batch in",
+        ),
         Fault("a flush leaves out waiting sends", Producer._flush, "self._intake.admissions()", "[]"),
         Fault("a commit leaves out waiting sends", Producer.commit, "self._intake.admissions()", "[]"),
         Fault("measuring a batch closes it", Accumulator.drain, "batch.builder_size_bytes", "len(batch.encoded)"),
@@ -105,6 +112,9 @@ FAULTS = {
     "outage": [Fault("a timeout hides the reason", offsets.list_offsets, "is_timeout and", "False and")],
 }
 THREAD_FAULTS = {
+    "busy_senders": [
+        Fault("an append passes the record that the loop admits", sync.Producer.send, " and not handoff.drains", "")
+    ],
     "callbacks": [
         Fault("records linger in a flush", Producer._wait_for, "with self._sender.without_linger()", "if True")
     ],

@@ -17,6 +17,7 @@ from client import NewTopic, TopicPartition, sync
 
 _CLIENT = str(Path(sync.__file__).parents[1])
 _WAIT_MS = 30_000
+_SHARED_CODE = ("ready_records.py", "open_batches.py", "buffer_memory.py", "client/threads.py")
 
 
 class Interrupt(BaseException):
@@ -43,8 +44,8 @@ def _interrupt_at(line_count):
 
 
 def _yield_in_shared_code(frame, _event, _argument):
-    """A trace function that lets the other threads run at each line that touches the ready records."""
-    if not frame.f_code.co_filename.endswith("ready_records.py") or frame.f_code.co_name.startswith("<"):
+    """A trace function that lets the other threads run at each line that touches shared records."""
+    if not frame.f_code.co_filename.endswith(_SHARED_CODE) or frame.f_code.co_name.startswith("<"):
         return None
     time.sleep(0.0002)
     return _yield_in_shared_code
@@ -100,6 +101,29 @@ class Program:
         assert len(set(stored)) == len(stored), "a record is stored twice"
         for returned in results:
             assert [each for each in stored if each in returned] == returned, "a record is lost, or out of order"
+
+    def busy_senders(self):
+        """Threads append while the loop opens and closes batches. Order, offsets, counters and memory stay right."""
+
+        def send_all(first):
+            futures, rng = {}, Random(first)
+            for number in range(first, first + 60):
+                options = rng.choices(({"key": "a"}, {}, {"on_delivery": lambda *_: None}), (6, 2, 1))[0]
+                futures[number] = producer.send(self.name, str(number), **options)
+                time.sleep(rng.choice((0, 0.0003, 0.015)))
+            return futures
+
+        with self.producer(batch_size=300, linger_ms=self.rng.choice((20, 60_000))) as producer:
+            free_bytes = producer._client._sender.free_bytes
+            producer._thread.call(lambda: sys.settrace(_yield_in_shared_code))
+            with ThreadPoolExecutor() as pool:
+                results = list(pool.map(send_all, self.rng.sample(range(0, 10**4, 100), self.rng.randint(1, 2))))
+        stored = self.stored(self.name)
+        for futures in results:
+            assert [each for each in stored if each in futures] == list(futures), "a record is lost, or out of order"
+            assert [stored[each.result().offset] for each in futures.values()] == list(futures), "an offset is wrong"
+        assert (producer.counters.pending, producer.counters.acknowledged) == (0, len(stored)), "a counter is wrong"
+        assert producer._client._sender.free_bytes == free_bytes, "memory is still counted"
 
     def callbacks(self):
         """The sends of callbacks keep their order, and a flush, a commit and `close` each wait for them."""
@@ -199,6 +223,7 @@ class Program:
 
 PROGRAMS = [
     Program.senders,
+    Program.busy_senders,
     Program.callbacks,
     Program.interrupted_reader,
     Program.steered_reader,

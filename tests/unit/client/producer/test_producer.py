@@ -570,3 +570,30 @@ def test_pending_records_and_their_callbacks_stay_within_buffer_memory(on_delive
         assert producer._sender.free_bytes == 300_000
 
     run(scenario, buffer_memory=300_000, batch_size=300_000, linger_ms=60_000)
+
+
+def test_keys_follow_added_partitions_while_their_batches_are_open():
+    async def scenario(fake, producer):
+        topic, keys = fake.add_topic("orders", 2), [b"%d" % number for number in range(30)]
+        deliveries = [await producer.send("orders", key=key) for key in keys]
+        topic.logs.append(FakeLog(1))
+        await producer._cluster.refresh(producer._cluster.deadline())
+        deliveries += [await producer.send("orders", key=key) for key in keys]
+        assert producer.counters.pending == 60
+        await producer.flush()
+        expected = [partition_for_key(key, count) for count in (2, 3) for key in keys]
+        assert [(await each).partition for each in deliveries] == expected
+
+    run(scenario, linger_ms=60_000)
+
+
+def test_a_small_record_does_not_pass_a_waiting_one_through_an_open_batch():
+    async def scenario(fake, producer):
+        fake.add_topic("orders")
+        for _ in range(2):
+            await producer.send("orders", key=b"a")
+        deliveries = await asyncio.gather(*(producer.send("orders", bytes(size), key=b"a") for size in (950, 1)))
+        await producer.flush()
+        assert [(await each).offset for each in deliveries] == [2, 3]
+
+    run(scenario, linger_ms=60_000, buffer_memory=1000)

@@ -263,7 +263,8 @@ def test_a_dropped_client_of_any_class_is_closed_without_a_garbage_collection(fa
         assert psutil.Process().num_fds() == descriptors
     """
     done = run(fake, program)
-    assert (done.stdout, done.stderr) == ("0\n0\n", "")
+    assert done.stdout == "0\n0\n"
+    assert ["was dropped without" in line for line in done.stderr.splitlines()] == [True, True]
 
 
 @pytest.mark.parametrize("call", ["send('absent', b'x')", "flush()", "send_and_wait('orders', b'x')"])

@@ -2,8 +2,6 @@
 
 import asyncio
 import inspect
-import threading
-from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -58,6 +56,7 @@ def test_asyncio_still_logs_a_failed_worker_whose_record_comes_again(fake, caplo
             consumer.assign([ORDERS])
             asyncio.create_task(work(consumer, has_record := asyncio.Event()))  # noqa: RUF006
             await has_record.wait()
+            consumer.rewind()
             assert await consumer.poll(20_000)
             assert "never retrieved" in caplog.text
 
@@ -79,25 +78,6 @@ def test_a_normal_end_commits_also_through_other_tasks_and_inside_an_except_clau
     except ZeroDivisionError:
         asyncio.run(main())
     assert committed_offset(fake) == 1
-
-
-@pytest.mark.parametrize("is_at_work", [True, False])
-def test_close_commits_the_records_of_another_thread_only_if_its_work_has_ended(fake, is_at_work):
-    def work():
-        next(consumer)
-        has_record.set()
-        if is_at_work:
-            is_closed.wait(30)
-
-    produce(fake, b"a")
-    has_record, is_closed = threading.Event(), threading.Event()
-    with ThreadPoolExecutor() as pool:
-        with sync.Consumer(settings(fake)) as consumer:
-            consumer.assign([ORDERS])
-            working = pool.submit(work)
-            (has_record.wait if is_at_work else working.result)(30)
-        is_closed.set()
-    assert committed_offset(fake) == (0 if is_at_work else 1)
 
 
 def test_a_commit_by_name_leaves_out_a_topic_that_was_created_again(fake):

@@ -8,9 +8,14 @@ from hypothesis import strategies as st
 
 from client.consumer.record_reader import read_in_c, read_in_python
 from client.producer import encoder, partitioner
+from client.producer.accumulator import Batch
+from client.producer.buffer_memory import BufferMemory
+from client.producer.delivery import Counters, Delivery
+from client.producer.open_batches import OpenBatches, append_to_open, append_to_open_in_python
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from cluster.records import batch, record
+from cluster.records.compression import CompressionType
 from cluster.records.record import NewRecord, append_in_python, build_batch, decode_records
 
 pytestmark = pytest.mark.skipif(not record.HAS_C_CODEC, reason="the C module is not compiled")
@@ -57,8 +62,8 @@ def test_both_append_the_same_bytes(timestamp_delta, offset_delta, key, value, p
     [
         (2**63, 0, None, None, ()),
         (0, 0, bytearray(1), None, ()),
-        (0, 0, None, "text", ()),
-        (0, 0, None, None, [("a", b"")]),
+        (0, 0, None, "\udc80", ()),
+        (0, 0, None, None, (("a", b""),) * 65),
         (0, 0, None, None, (("a",),)),
         (0, 0, None, None, (("\udc80", b""),)),
     ],
@@ -66,6 +71,53 @@ def test_both_append_the_same_bytes(timestamp_delta, offset_delta, key, value, p
 def test_c_declines_unusual_fields_and_changes_nothing(arguments):
     payload = bytearray()
     assert (record.append_in_c(payload, *arguments), payload) == (False, b"")
+
+
+def append_all(append, sends, memory_bytes=10**6, batch_bytes=10**6):
+    """Append to a topic of which two of three partitions have an open batch. Return all that this may change."""
+    memory, counters = BufferMemory(memory_bytes), Counters()
+    table = OpenBatches(memory, counters, batch_bytes)
+    batches = [Batch(number, TopicPartition("orders", number), CompressionType.NONE, 0) for number in range(2)]
+    for each in batches:
+        each.append(NewRecord(None, None, 50), 0)
+        table.open(each, f"outcome {each.number}", 3)
+    deliveries = [append(table.by_topic["orders"], *each) for each in sends]
+    table.close_all()
+    assert memory.free_bytes == memory_bytes - sum(each.size_bytes for each in batches) >= 0
+    assert counters.pending == sum(map(bool, deliveries)) == sum(each.record_count - 1 for each in batches)
+    slots = [each and [getattr(each, name) for name in Delivery.__slots__] for each in deliveries]
+    return slots, [(each.encoded, each.size_bytes) for each in batches]
+
+
+given_headers = st.builds(
+    lambda kind, pairs: kind(pairs),
+    st.sampled_from([list, tuple, dict]),
+    st.lists(st.tuples(st.text(max_size=3), field), max_size=3),
+)
+given_records = st.tuples(field, field, st.integers(-1, 2**63 - 2), st.none() | given_headers)
+limits = st.integers(0, 600) | st.just(10**6)
+
+
+@given(st.lists(st.tuples(st.none() | st.integers(-1, 3), given_records, st.sampled_from([0, 320]))), limits, limits)
+def test_both_append_alike_to_open_batches(sends, memory_bytes, batch_bytes):
+    prepared = [(partition, encoder.prepare_in_python(*fields)[0], extra) for partition, fields, extra in sends]
+    expected = append_all(append_to_open_in_python, prepared, memory_bytes, batch_bytes)
+    assert append_all(append_to_open, sends, memory_bytes, batch_bytes) == expected
+
+
+@pytest.mark.parametrize("unusual", [-2, 2**63 - 1, 2**64, True, 0.5, "\udc80", bytearray(1), [("a",)], {b"a": b""}])
+def test_c_appends_nothing_unusual_to_an_open_batch(unusual):
+    usual = (b"key", b"value", 7, ())
+    sends = [(unusual, usual, 0), *((0, (*usual[:index], unusual, *usual[index + 1 :]), 0) for index in range(4))]
+    assert append_all(append_to_open, sends) == ([None] * 5, append_all(append_to_open, [])[1])
+
+
+def test_appending_to_open_batches_leaks_no_objects():
+    fields = (bytes(10), "välue", 2**40, [("name", bytes(10))])
+    blocks, references = sys.getallocatedblocks(), [*map(sys.getrefcount, fields)]
+    append_all(append_to_open, [(0, fields, 0), (0, fields, 10**7)] * 3000)
+    assert sys.getallocatedblocks() - blocks < 1000
+    assert [*map(sys.getrefcount, fields)] == references
 
 
 @given(records, int64, st.booleans(), st.lists(st.tuples(st.integers(0, 200), st.integers(0, 255)), max_size=3))
