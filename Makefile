@@ -312,8 +312,9 @@ $(VENV)/runtime: $(BUILD_INPUTS)
 $(VENV)/development: $(BUILD_INPUTS) constraints.txt
 	@echo "installing blumfeld and the tools of development into $(VENV) ..."
 	@$(CREATE_VENV)
-	@# pip uses one processor. The next step installs, or reports, whatever has failed here, and RE2 where it has a wheel.
-	@grep == constraints.txt | grep -v google-re2 | xargs -P 2 -n 45 $(PIP_INSTALL) --no-compile --no-deps >/dev/null 2>&1 || true
+	@# pip uses one processor. The next step installs, or reports, whatever has failed here, and what only some Pythons get.
+	@grep == constraints.txt | grep -vE '^(aiokafka|google-re2|lz4|zstandard)=' \
+		| xargs -P 2 -n 45 $(PIP_INSTALL) --no-compile --no-deps >/dev/null 2>&1 || true
 	$(call install,--no-compile -c constraints.txt -e '.[dev]')
 
 $(DEFAULT_BUILD)/ready: pyproject.toml setup.py $(SOURCES)

@@ -5,8 +5,9 @@ import time
 from dataclasses import dataclass
 from typing import Any
 
-from aiokafka.abc import AbstractTokenProvider as AiokafkaTokenProvider
 from kafka.net.sasl.oauth import AbstractTokenProvider as KafkaPythonTokenProvider
+
+from tests.without_wheels import import_or_skip
 
 #: The pseudo-mechanism for authentication by client certificate (mTLS).
 CERTIFICATE = "certificate"
@@ -95,7 +96,7 @@ def aiokafka(login: Login | None) -> dict[str, Any]:
     if login.mechanism != "OAUTHBEARER":
         return settings
 
-    class Provider(AiokafkaTokenProvider):
+    class Provider(import_or_skip("aiokafka.abc").AbstractTokenProvider):
         async def token(self) -> str:
             return login.token
 

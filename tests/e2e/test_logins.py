@@ -8,8 +8,6 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 import pytest
-from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
-from aiokafka import TopicPartition as AioTopicPartition
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka import KafkaError as ConfluentError
 from confluent_kafka.admin import AdminClient, ConfigResource, ResourceType
@@ -24,6 +22,7 @@ from tests.e2e.processes import command_line, roles
 from tests.e2e.secured import SecuredCluster, secured_cluster
 from tests.e2e.token_issuer import AUDIENCE, TokenIssuer, token_issuer
 from tests.unit.cluster.security.certificate_authority import Authority
+from tests.without_wheels import import_or_skip
 
 SECURITY = "org.apache.kafka.common.security."
 #: A marker that is part of every secret, so that a leak can be found by searching for it.
@@ -141,10 +140,11 @@ def round_trip_kafka_python(bootstrap: str, login: Login, word: bytes, timeout_m
 
 
 def round_trip_aiokafka(bootstrap: str, login: Login, word: bytes, _timeout_ms: int) -> bool:
+    aiokafka = import_or_skip("aiokafka")
     settings = logins.aiokafka(login) | {"bootstrap_servers": bootstrap}
 
     async def main() -> bool:
-        producer = AIOKafkaProducer(**settings)
+        producer = aiokafka.AIOKafkaProducer(**settings)
         try:
             await producer.start()
             await producer.send_and_wait("words", word)
@@ -152,9 +152,9 @@ def round_trip_aiokafka(bootstrap: str, login: Login, word: bytes, _timeout_ms: 
             return False
         finally:
             await producer.stop()
-        consumer = AIOKafkaConsumer(**settings)
+        consumer = aiokafka.AIOKafkaConsumer(**settings)
         await consumer.start()
-        partition = AioTopicPartition("words", 0)
+        partition = aiokafka.TopicPartition("words", 0)
         consumer.assign([partition])
         await consumer.seek_to_beginning(partition)
         try:

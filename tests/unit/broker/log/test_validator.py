@@ -5,7 +5,6 @@ from collections.abc import Callable
 from dataclasses import replace
 
 import cramjam
-import lz4.frame
 import pytest
 
 from broker.log.append.validator import AppendOrigin, RecordsRejected, check_batches
@@ -16,10 +15,15 @@ from cluster.records.batch import TimestampType, checksum_matches, parse_header
 from cluster.records.compression import CompressionType
 from cluster.records.record import ControlType, NewRecord, assemble, build_batch, decode_records
 from tests.unit.broker.log.logs import NOW, idempotent, marker, plain
+from tests.without_wheels import import_or_skip
 
 DEFAULT = LogConfig()
 COMPACTED = LogConfig(cleanup_policy=frozenset({CleanupPolicy.COMPACT}))
 APPEND_TIME = LogConfig(message_timestamp_type=TimestampType.LOG_APPEND_TIME)
+
+
+def lz4_frame(data, **options):
+    return import_or_skip("lz4.frame").compress(data, **options)
 
 
 def with_header(data: bytearray, **fields: int) -> bytearray:
@@ -89,11 +93,11 @@ REFUSED: dict[str, tuple[Callable[[], bytearray], ErrorCode]] = {
     "no lz4": (lambda: with_payload(3, 1, b"this is no lz4"), ErrorCode.INVALID_RECORD),
     "no zstd": (lambda: with_payload(4, 1, b"this is no zstd"), ErrorCode.INVALID_RECORD),
     "lz4 with linked blocks": (
-        lambda: with_payload(3, 1, lz4.frame.compress(plain(b"x" * 99_999)[batch.HEADER_SIZE :], block_linked=True)),
+        lambda: with_payload(3, 1, lz4_frame(plain(b"x" * 99_999)[batch.HEADER_SIZE :], block_linked=True)),
         ErrorCode.INVALID_RECORD,
     ),
     "a second lz4 frame, which Java does not see": (
-        lambda: with_payload(3, 2, b"".join(lz4.frame.compress(r, block_linked=False) for r in (RECORD, SECOND))),
+        lambda: with_payload(3, 2, b"".join(lz4_frame(r, block_linked=False) for r in (RECORD, SECOND))),
         ErrorCode.INVALID_RECORD,
     ),
     "offsets that repeat": (lambda: with_payload(0, 3, RECORD * 3), ErrorCode.INVALID_RECORD),
@@ -151,9 +155,9 @@ def test_encodings_that_the_java_client_reads_are_accepted() -> None:
         (1, gzip.compress(RECORD) + gzip.compress(SECOND)),
         (1, gzip.compress(both) + b"what is behind the last member is ignored"),
         (2, cramjam.snappy.compress_raw(both)),
-        (3, lz4.frame.compress(both, block_linked=False, store_size=False)),
-        (3, lz4.frame.compress(both, block_linked=False, content_checksum=True, block_checksum=True)),
-        (3, lz4.frame.compress(both, block_linked=False) + b"so is what is behind the frame"),
+        (3, lz4_frame(both, block_linked=False, store_size=False)),
+        (3, lz4_frame(both, block_linked=False, content_checksum=True, block_checksum=True)),
+        (3, lz4_frame(both, block_linked=False) + b"so is what is behind the frame"),
         (4, bytes(cramjam.zstd.compress(RECORD)) + bytes(cramjam.zstd.compress(SECOND))),
     ):
         data = with_payload(codec, 2, bytes(payload))

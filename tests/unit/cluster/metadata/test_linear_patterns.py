@@ -1,8 +1,6 @@
 """The fallback pattern engine, used when RE2 is not installed, accepts and matches the same patterns as RE2."""
 
-import os
 import sys
-from importlib.util import find_spec
 
 import pytest
 from hypothesis import given
@@ -11,7 +9,7 @@ from hypothesis import strategies as st
 from broker.coordinator.groups.consumer.subscriptions import TopicPattern
 from cluster.errors import KafkaError
 from cluster.metadata.linear_patterns import ALPHABET, LinearPattern, PatternError
-from tests.levels import GATE, LEVEL_VARIABLE
+from tests.without_wheels import import_or_skip
 
 PIECES = (
     r"a b k K s 1 _ - . * + ? | ( ) (?: (?i) (?i: (?-i) (?P<x> (?<y> (?= (?- (?) (?s) (?m) (?U) ^ $ {2} {1,2} {0,} "
@@ -23,8 +21,7 @@ NAMES = ("", *"abAkKs1_-.", "aa", "ab", "ba", "a1", "1a", "aba", "kk", "kK", "a-
 
 
 def in_re2(text):
-    import re2
-
+    re2 = import_or_skip("re2")
     options = re2.Options()
     options.log_errors = False
     try:
@@ -40,7 +37,6 @@ def here(text):
         return None
 
 
-@pytest.mark.skipif(not find_spec("re2") and os.environ.get(LEVEL_VARIABLE) != GATE, reason="RE2 is not installed")
 @given(st.lists(st.sampled_from(PIECES.split()), min_size=1, max_size=8).map("".join))
 def test_a_pattern_is_valid_and_matches_as_in_re2(text):
     theirs, ours = in_re2(text), here(text)
