@@ -20,7 +20,8 @@ def test_the_demo_and_the_three_processes_run_as_printed(tmp_path):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(ROOT / name, tmp_path / name)
     try:
-        output = run("bash", "-eo", "pipefail", "-c", f"{demo}\n{processes}", cwd=tmp_path, PYTHON="python3")
+        shell = ("bash", "-eo", "pipefail", "-c")
+        output = "".join(run(*shell, block, cwd=tmp_path, PYTHON="python3") for block in (demo, processes))
     finally:
         run(sys.executable, "-P", "-m", "blumfeld", "down", cwd=tmp_path, check=False)
     assert "were read back" in output
