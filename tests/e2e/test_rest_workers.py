@@ -174,7 +174,7 @@ class Crash(BaseException):
 
 
 def test_the_worker_of_the_manual_misses_no_record(cluster, proxies):
-    """Workers work, time out, crash, restart and join, while connections are cut and proxies and a leader die."""
+    """Workers work, time out, crash, restart and join, while connections are cut and proxies and each node die."""
     rng, proxy, where = Random(1), proxies["http"].api, ("--dir", str(cluster.local.directory))
     topic = proxy.topic("-p", "4")
     (source,) = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
@@ -238,21 +238,22 @@ def test_the_worker_of_the_manual_misses_no_record(cluster, proxies):
         every = {"partitions": [{"topic": topic, "partition": number} for number in range(4)]}
         wait_for(lambda: len(proxy.call("GET", f"{observer}/offsets", every)["offsets"]) == 4 or None, "the start", 60)
         writer = start(write)
-        steps = ["join http", "join https", "kill http", "kill https", "leader"]
+        steps = ["join http", "join https", "kill http", "kill https", "node 1", "node 2", "node 3"]
         rng.shuffle(steps)
         for step in steps:
             progress()
-            action, _, scheme = step.partition(" ")
+            action, _, target = step.partition(" ")
             if action == "join":
-                join(step.replace(" ", "-"), proxies[scheme])
+                join(step.replace(" ", "-"), proxies[target])
             elif action == "kill":
-                proxies[scheme].kill()
-                proxies[scheme].start()
+                proxies[target].kill()
+                proxies[target].start()
             else:
-                node_id = str(rng.randint(1, 3))
-                blumfeld("node", "kill", node_id, *where)
+                blumfeld("node", "kill", target, *where)
                 progress()
-                blumfeld("node", "start", node_id, *where)
+                blumfeld("node", "start", target, *where)
+                for name in (topic, "__consumer_offsets"):
+                    cluster.wait_full_isr(name, timeout_s=120)
         progress()
         has_written.set()
         writer.join()

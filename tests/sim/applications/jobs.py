@@ -7,8 +7,6 @@ import asyncio
 import sys
 from contextlib import suppress
 
-import anyio
-
 from client import Consumer, Producer
 from tests.sim.applications.cancellation import TIME_LIMITS
 from tests.sim.applications.site import GROUP, READING, WorkFailed
@@ -63,9 +61,7 @@ class Job:
                 group.create_task(_fail())
 
     async def share(self):
-        async with anyio.create_task_group() as group:
-            for _ in range(3):
-                group.start_soon(self.take)
+        await asyncio.gather(*(self.take() for _ in range(3)))
 
     async def delegate(self):
         await self.site.delegate(self.take)

@@ -37,10 +37,16 @@ class Writer:
         group.append(sent)
         topic, number = self.rng.choice(self.partitions)
         place = self.rng.choice(({"partition": number}, {"key": str(number), "headers": {"a": "b"}}, {}))
+
+        def report(metadata, _error):
+            sent.reports.append(metadata)
+
+        # With `on_delivery`, a record needs much more of buffer.memory.
+        on_delivery = self.rng.choice((report, None))
         try:
-            await self.site.call(
-                producer.send(topic, value, **place, on_delivery=lambda at, _: sent.reports.append(at)), 0.3
-            )
+            delivery = await self.site.call(producer.send(topic, value, **place, on_delivery=on_delivery), 0.3)
+            if on_delivery is None:
+                delivery.add_done_callback(report)
             sent.has_returned = True
         except Cut:
             sent.is_cut = True
@@ -48,6 +54,9 @@ class Writer:
             sent.has_raised = True
 
     async def send_some(self, producer, group):
+        if self.site.chance(0.3):
+            # The sender gets no turn between these calls, so batches are open when one of them begins to wait.
+            await asyncio.wait([self.site.start(self.send(producer, group)) for _ in range(12)])
         in_tasks, pause_s = self.site.chance(0.4), self.rng.choice((0, 0.0004))
         for _ in range(self.rng.choice((1, 4, 25))):
             if in_tasks:
