@@ -17,6 +17,7 @@ from cluster.metadata.mirroring import is_read_only, switch_of
 from cluster.metadata.records import ResourceType
 from cluster.metadata.releases import V0_3
 from cluster.metadata.remote_log import COPY_DISABLE, ENABLE, SAME_AS_TOTAL
+from cluster.metadata.store_history import without_history
 from cluster.metadata.topic_names import INTERNAL_TOPICS, MIRROR_LEDGER
 from cluster.records.batch import TimestampType
 from cluster.records.compression import CompressionType
@@ -122,7 +123,7 @@ class TopicConfigs:
             return
         self._seen_configs, self._seen_brokers, self._seen_agreed = image.configs, image.brokers, agreed
         self._batch_bytes_max = batch_bytes_max(image)
-        shared = (image.broker_config(self._broker_id), agreed, self._batch_bytes_max)
+        shared = (without_history(image.broker_config(self._broker_id)), agreed, self._batch_bytes_max)
         if shared != self._shared:
             self._shared = shared
             self._cache.clear()

@@ -10,25 +10,29 @@ from typing import Final
 from broker.log.deletion.objects import BelowStart, SwitchedOff, Unlisted, delete_objects
 from broker.maintenance.step_runner import LogChanged
 from broker.tiering import policy
+from broker.tiering.history import StoreHistory
 from broker.tiering.led_log import Committed, LedLog
 from cluster.bucket import names
 from cluster.bucket.documents import ObjectCorrupt
 from cluster.bucket.manifest import Page, RemoteSegment
 from cluster.bucket.pages import walk
+from cluster.metadata.remote_log import RemoteLog
 from cluster.seams import Clock, ObjectMissing, StoreError
 
 #: The longest time between two collections, and between two sweeps.
 COLLECT_MS_MAX = 3_600_000
 SWEEP_MS = 7 * 86_400_000
-#: The pauses after a failure, and while the store has foreign commits.
+#: The pauses after a failure, and after a missing or corrupt object.
 RETRY_MS: Final = 4000
-CONFLICT_MS: Final = 30_000
+DAMAGE_MS: Final = 30_000
 _SEGMENTS_AT_ONCE: Final = 500
 
 
 class Collector:
-    def __init__(self, led: LedLog, clock: Clock) -> None:
+    def __init__(self, led: LedLog, history: StoreHistory, clock: Clock) -> None:
         self._led = led
+        self._history = history
+        self._given_up = history.given_up
         self._bucket = led.bucket
         self._clock = clock
         #: The commit whose garbage is next, and since when. Readers of earlier ones get the delay to finish.
@@ -41,6 +45,11 @@ class Collector:
 
     def is_due(self) -> bool:
         led, now_ms = self._led, self._clock.now_ms()
+        if self._bucket.deletion_ban:
+            return False
+        if self._given_up != self._history.given_up:
+            # The other history may have deleted the manifest, and has left garbage.
+            self._given_up, self._sweep_ms, self._retry_ms = self._history.given_up, now_ms, 0
         is_collected = self._next.sequence == self._collected_sequence
         if led.committed.sequence != self._next.sequence and (is_collected or self._is_outdated):
             self._next, self._since_ms, is_collected = led.committed, now_ms, False
@@ -54,7 +63,8 @@ class Collector:
             self._check()
             # Without a name, the manifest that is to replace a needless one is not committed yet.
             if led.committed.name or not led.remote.uploaded.manifest:
-                self.problem = await self._collect(committed)
+                await self._collect(committed)
+                self.problem = ""
         except LogChanged:
             return False
         except StoreError as error:
@@ -64,7 +74,7 @@ class Collector:
         if self._clock.now_ms() >= self._sweep_ms:
             self._plan_sweep()
         self._collected_sequence = committed.sequence
-        self._again_ms = self._clock.now_ms() + (CONFLICT_MS if self.problem else COLLECT_MS_MAX)
+        self._again_ms = self._clock.now_ms() + (DAMAGE_MS if self.problem else COLLECT_MS_MAX)
         return False
 
     @property
@@ -79,17 +89,18 @@ class Collector:
     def _plan_sweep(self) -> None:
         self._sweep_ms = self._clock.now_ms() + policy.until_slot(self._led.directory, SWEEP_MS, self._clock.wall_ms())
 
-    async def _collect(self, committed: Committed) -> str:
+    async def _collect(self, committed: Committed) -> None:
         led, directory = self._led, self._led.directory + names.MANIFESTS
+        given_up = self._history.given_up
         latest, children = led.committed, await self._bucket.children(directory)
         self._check()
-        if policy.foreign_commit(directory, children, led.remote.sequence, led.remote.uploaded.manifest):
-            return (
-                "no object is deleted, because the store has commits that this cluster has not made: a copy of its "
-                "disks uses the same store, or it went back to old snapshots. `blumfeld restore URL` may bring those "
-                f"commits. To give them up, stop any copy, and delete the objects *{names.COMMITTED_SUFFIX} below "
-                f"{directory.partition('/')[0]}"
-            )
+        if self._has_foreign_commit(children, led.remote):
+            # A leader that does not know of its successor sees the same.
+            current = (await self._history.current_image()).partition(*led.partition.key)
+            is_listing_current = given_up == self._history.given_up
+            if is_listing_current and current and current.remote and self._has_foreign_commit(children, current.remote):
+                await self._history.report_other()
+            raise LogChanged
         listed = [directory + name for name in children]
         if latest.name and not set(names.manifest_copies(latest.name)).issubset(listed):
             await led.repair_manifest()
@@ -102,7 +113,10 @@ class Collector:
         if listed:
             await delete_objects(self._bucket, [led.directory + names.RESTORED], SwitchedOff(led.directory, led.remote))
         await delete_objects(self._bucket, listed, Unlisted(directory, committed.sequence, copies))
-        return ""
+
+    def _has_foreign_commit(self, listed: list[str], remote: RemoteLog) -> bool:
+        directory = self._led.directory + names.MANIFESTS
+        return policy.foreign_commit(directory, listed, remote.sequence, remote.uploaded.manifest) is not None
 
     async def _delete_expired(self, earlier_name: str, committed: Committed) -> None:
         earlier, start_offset = await self._bucket.read_manifest(earlier_name), committed.manifest.start_offset

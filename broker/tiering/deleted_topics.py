@@ -31,7 +31,7 @@ class DeletedTopics:
         while True:
             await self._clock.sleep_ms(interval_ms)
             image = self._images.image
-            if not (image.removed_topic_ids and self._watch.is_first()):
+            if self._bucket.deletion_ban or not (image.removed_topic_ids and self._watch.is_first()):
                 self.problem = ""
             elif image.removed_topic_ids is not removed or self._clock.now_ms() >= due_ms:
                 try:

@@ -21,6 +21,7 @@ from broker.tiering.cache import ObjectCache
 from broker.tiering.collector import Collector
 from broker.tiering.commits import Commits, alteration
 from broker.tiering.eviction import evict
+from broker.tiering.history import StoreHistory
 from broker.tiering.led_log import Committed, LedLog
 from broker.tiering.marks import StoreMarks
 from broker.tiering.rebuild import SegmentSearch
@@ -59,6 +60,7 @@ class TieringServices(NamedTuple):
     uploader: Uploader
     marks: StoreMarks
     watch: StoreWatch
+    history: StoreHistory
     commits: Commits
     witnesses: Witnesses
     clock: Clock
@@ -135,7 +137,7 @@ class TieredLeader:
         self._failures: list[str] = []
         scan_ms = services.properties.integer("blumfeld.remote.scan.interval.ms")
         self.scan = Scan(led, services.cache, services.clock, scan_ms)
-        self.collector = Collector(led, services.clock)
+        self.collector = Collector(led, services.history, services.clock)
         self._search: SegmentSearch | None = None
 
     def problems(self) -> list[str]:

@@ -20,6 +20,7 @@ from broker.tiering.cache import ObjectCache
 from broker.tiering.commits import Commits, alteration, next_sequence
 from broker.tiering.deleted_topics import DeletedTopics
 from broker.tiering.eviction import committed_manifest, evict
+from broker.tiering.history import StoreHistory
 from broker.tiering.leader import TieredLeader, TieringServices, new_pages, write_manifest
 from broker.tiering.marks import StoreMarks
 from broker.tiering.points.member import PointMember
@@ -80,12 +81,14 @@ class Tiering:
         self.uploader = Uploader(bucket, clock, properties)
         self._marks = marks = StoreMarks(bucket, controller, rng)
         self.watch = StoreWatch(broker_id=broker_id, bucket=bucket, marks=marks, controller=controller, clock=clock)
+        self._history = history = StoreHistory(broker_id, bucket, marks, controller, clock, rng)
         self._services = TieringServices(
             bucket=bucket,
             cache=cache,
             uploader=self.uploader,
             marks=marks,
             watch=self.watch,
+            history=history,
             commits=Commits(broker_id, controller),
             witnesses=witnesses,
             clock=clock,
@@ -97,10 +100,10 @@ class Tiering:
             on_storage_error=replicas.on_storage_error,
         )
         self._export = StateExport(
-            broker_id=broker_id,
             bucket=bucket,
             marks=marks,
             watch=self.watch,
+            history=history,
             replicas=replicas,
             configs=configs,
             coordinator_apis=coordinator_apis,
@@ -137,6 +140,7 @@ class Tiering:
         yield "tiering", self._run()
         yield "follower-eviction", self._evict_followers()
         yield "store-watch", self.watch.run()
+        yield "store-history", self._history.run(self.watch)
         yield "state-export", self._export.run()
         yield "restore-points", self._points.run(self._interval_ms)
         yield "deleted-topics", self._deleted_topics.run(self._interval_ms)
@@ -149,7 +153,7 @@ class Tiering:
     @property
     def export_problem(self) -> str:
         """What this broker fails to save or delete in a store that it can reach, apart from its partitions' records."""
-        problems = self._export.problem, self._points.problem, self._deleted_topics.problem
+        problems = self._history.problem, self._export.problem, self._points.problem, self._deleted_topics.problem
         return "" if self.problem else "; ".join(filter(None, problems))
 
     def leader_of(self, partition: Partition) -> TieredLeader | None:

@@ -21,12 +21,14 @@ from broker.replication.roles import LeaderRole
 from broker.replication.topic_configs import TopicConfigs
 from broker.requests.registry import ApiTable
 from broker.tiering.group_offsets import read_groups
+from broker.tiering.history import StoreHistory
 from broker.tiering.marks import StoreMarks
 from broker.tiering.store_watch import StoreWatch
 from cluster.bucket import names
 from cluster.bucket.bucket import Bucket
 from cluster.bucket.points import Point, render_point, stored_topics
 from cluster.bucket.state import SavedGroup, render_groups
+from cluster.config.inherited_keys import ALWAYS_SET, FLUSHING, KEPT_EQUAL
 from cluster.config.keys import TOPIC_KEYS
 from cluster.config.properties import BrokerProperties
 from cluster.errors import KafkaError
@@ -47,16 +49,8 @@ log = logging.getLogger(__name__)
 PERIOD_MS: Final = 60_000
 SCHEMAS_BYTES_MAX: Final = 64 * 2**20
 _READ_BYTES: Final = 256 * 1024
-#: The version of the schemas is their leader epoch times this, plus their end offset.
-_OFFSETS_PER_EPOCH: Final = 10**10
-#: A restored topic keeps these values even if its brokers supplied them. Another default would delete its records.
-_PINNED_KEYS: Final = (
-    "retention.ms",
-    "retention.bytes",
-    "cleanup.policy",
-    "min.compaction.lag.ms",
-    "delete.retention.ms",
-)
+#: A restored topic keeps these values even if its brokers supplied them.
+_PINNED_KEYS: Final = (*ALWAYS_SET, *KEPT_EQUAL, *FLUSHING)
 
 
 class StateExport:
@@ -65,20 +59,22 @@ class StateExport:
     def __init__(
         self,
         *,
-        broker_id: int,
         bucket: Bucket,
         marks: StoreMarks,
         watch: StoreWatch,
+        history: StoreHistory,
         replicas: ReplicaManager,
         configs: TopicConfigs,
         coordinator_apis: ApiTable,
         clock: Clock,
         properties: BrokerProperties,
     ) -> None:
-        self._broker_id = broker_id
         self._bucket = bucket
         self._marks = marks
-        self._refusals = 0
+        self._history = history
+        #: The refusals of the marks, and the history that was last given up, at the start of the last round.
+        self._store_state = 0, history.given_up
+        self._given_up = history.given_up
         self._watch = watch
         self._replicas = replicas
         self._configs = configs
@@ -87,10 +83,17 @@ class StateExport:
         self._properties = properties
         #: For each directory of documents, something that differs if the document must be written again.
         self._written: dict[str, object] = {}
+        #: For each directory, the inputs or the version for which a step of the history was taken.
+        self._announced: dict[str, object] = {}
         self._seen_image: MetadataImage | None = None
         self._groups_due_ms = 0
         #: What the last attempt has failed to do and why, or empty.
-        self.problem = ""
+        self._failure = ""
+
+    @property
+    def problem(self) -> str:
+        is_outdated = self._given_up != self._history.given_up
+        return self._failure or "the documents of the history that was given up are not replaced yet" * is_outdated
 
     async def run(self) -> None:
         interval_ms = self._properties.integer("remote.log.manager.task.interval.ms")
@@ -101,15 +104,15 @@ class StateExport:
         )
         while True:
             await self._clock.sleep_ms(interval_ms)
-            if self._watch.problem or self._watch.absent([self._broker_id]):
+            if not (self._watch.is_usable and self._history.may_write):
                 continue
-            if self._refusals != self._marks.refusals:
-                # The documents may have gone to another store.
-                self._refusals, self._written, self._seen_image = self._marks.refusals, {}, None
+            if self._store_state != (state := (self._marks.refusals, self._history.given_up)):
+                # The documents may have gone to another store, or another history may have replaced them.
+                self._store_state, self._written, self._seen_image, self._groups_due_ms = state, {}, None, 0
             problem = "; ".join([f"{effect}: {why}" for step, effect in steps if (why := await self._attempt(step))])
-            if problem and not self.problem:
+            if problem and not self._failure:
                 log.warning("the object store is not up to date: %s", problem)
-            self.problem = problem
+            self._failure, self._given_up = problem, state[1]
 
     async def _attempt(self, step: Callable[[MetadataImage], Awaitable[None]]) -> str:
         try:
@@ -125,11 +128,17 @@ class StateExport:
             return str(error)
         return ""
 
+    async def _announce(self, directory: str, inputs: object) -> None:
+        if self._announced.get(directory) != inputs:
+            await self._history.take_step()
+            self._announced[directory] = inputs
+
     async def _write(self, directory: str, version: int, body: bytes, inputs: object) -> None:
         await self._marks.check()
         parent = names.cluster_directory(self._replicas.image) + directory
         await self._bucket.write(parent + names.number_name(version), body)
-        await sweep(self._bucket, Superseded(parent, version))
+        if not self._bucket.deletion_ban:
+            await sweep(self._bucket, Superseded(parent, version))
         self._written[directory] = inputs
 
     async def _export_metadata(self, image: MetadataImage) -> None:
@@ -143,11 +152,23 @@ class StateExport:
         if (image := self._replicas.image) is self._seen_image:
             return
         sizes = [(len(topic.partitions), len(topic.partitions[0].replicas)) for topic in image.topics.values()]
-        inputs = (image.topic_ids, sizes, image.configs, image.acls, image.scram_credentials, image.client_quotas)
+        configs = without_node_secrets(image).configs, [self._configs.default_text(image, key) for key in _PINNED_KEYS]
+        inputs = (image.topic_ids, sizes, configs, image.acls, image.scram_credentials, image.client_quotas)
         if inputs != self._written.get(names.METADATA):
             body = await finish(encode_image(self._exported(image)))
+            await self._check_versions(image)
+            await self._announce(names.METADATA, inputs)
             await self._write(names.METADATA, image.offset, body, inputs)
         self._seen_image = image
+
+    async def _check_versions(self, image: MetadataImage) -> None:
+        """A history of a release before 0.11.0 has taken no steps, but its metadata may be ahead."""
+        given_up = self._history.given_up
+        newest = names.highest_number(await self._bucket.children(names.cluster_directory(image) + names.METADATA))
+        if newest > image.offset and not self._history.is_other:
+            current = await self._history.current_image()
+            if newest > current.offset and given_up == self._history.given_up:
+                await self._history.report_other()
 
     def _exported(self, image: MetadataImage) -> MetadataImage:
         exported = without_node_secrets(image)
@@ -165,9 +186,10 @@ class StateExport:
     async def _export_schemas(self, image: MetadataImage) -> None:
         for partition in self._led(image, SCHEMAS)[:1]:
             role, end_offset = partition.leading().role, partition.log.last_stable_offset(partition.high_watermark)
-            version = role.leader_epoch * _OFFSETS_PER_EPOCH + end_offset
+            version = names.schemas_version(role.leader_epoch, end_offset)
             is_new = version != self._written.get(names.SCHEMAS) and end_offset >= role.epoch_start_offset
             if is_new and partition.tiers.remote is None and partition.partition == 0:
+                await self._announce(names.SCHEMAS, version)
                 await self._write(names.SCHEMAS, version, await self._batches_of(partition, role, end_offset), version)
 
     async def _batches_of(self, partition: Partition, role: LeaderRole, end_offset: int) -> bytes:
@@ -198,6 +220,7 @@ class StateExport:
             by_partition.setdefault(partition_for(group_id, count), {})[group_id] = group
         if names.POINTS not in self._written and image.supports(V0_7.level):
             await self._announce_points(image)
+        await self._announce(names.GROUPS, {each.partition: epoch for each, epoch in epochs.items()})
         for partition, epoch in epochs.items():
             partition.leading(epoch)
             directory, body = (

@@ -2,9 +2,6 @@
 
 Each broker writes an object with its id and epoch. Without that check, a directory that is not shared would leave the
 evicted records on one machine.
-
-A copy of the cluster's disks has the same directory, ids and epochs. So each process also claims its id with an object,
-and deletes the claims of other processes. A process whose claim was replaced knows that a second one runs.
 """
 
 import logging
@@ -27,12 +24,6 @@ CHECK_MS: Final = 15_000
 RETRY_MS: Final = 500
 #: A first check that takes longer counts as a problem before its timeout, because nothing is uploaded until it ends.
 FIRST_CHECK_MS: Final = 5000
-#: Nothing is deleted for this long after a second process with this broker's id was last noticed.
-BAN_MS: Final = 8 * CHECK_MS
-_BAN: Final = (
-    "no object is deleted, because another broker with this id and cluster uses the store: stop the copy of the "
-    "cluster's disks, or give that copy another store"
-)
 
 
 class StoreWatch:
@@ -49,9 +40,6 @@ class StoreWatch:
         #: Why the last check has failed, or empty.
         self._failure = ""
         self._first_check_ms: int | None = None
-        #: The name of this process's claim, once that is written.
-        self._claim = ""
-        self._banned_until_ms = 0
 
     @property
     def problem(self) -> str:
@@ -60,6 +48,10 @@ class StoreWatch:
             return self._failure
         is_overdue = self._clock.now_ms() - self._first_check_ms > FIRST_CHECK_MS
         return "the object store has not responded to the broker's first check yet" if is_overdue else ""
+
+    @property
+    def is_usable(self) -> bool:
+        return not self.problem and not self.absent([self._broker_id])
 
     async def run(self) -> None:
         while True:
@@ -90,15 +82,6 @@ class StoreWatch:
         broker = self._controller.image.brokers.get(broker_id)
         return f"{broker_id}-{-1 if broker is None else broker.broker_epoch}"
 
-    def _look_for_second_process(self, listed: list[str]) -> None:
-        now_ms, claims = self._clock.now_ms(), [it for it in listed if it.startswith(f"{self._broker_id}-started-")]
-        if self._claim and claims and self._claim not in claims:
-            if not self._bucket.deletion_ban:
-                log.error("%s", _BAN)
-            self._bucket.deletion_ban, self._banned_until_ms = _BAN, now_ms + BAN_MS
-        elif now_ms >= self._banned_until_ms:
-            self._bucket.deletion_ban = ""
-
     async def _check(self) -> None:
         bucket, own = self._bucket, self._name_of(self._broker_id)
         directory = names.cluster_directory(self._controller.image) + names.BROKERS
@@ -107,15 +90,11 @@ class StoreWatch:
         try:
             await self._marks.check(refresh=True)
             listed = await bucket.children(directory)
-            self._look_for_second_process(listed)
-            claim = self._claim or f"{self._broker_id}-started-{self._clock.wall_ms()}"
-            if missing := [name for name in (own, claim) if name not in listed]:
-                for name in missing:
-                    await bucket.write(directory + name, b"")
-                self._claim, others = claim, [directory + name for name in listed if name != claim]
+            if own not in listed:
+                await bucket.write(directory + own, b"")
                 # Keys that may not delete can still upload. The deletion of garbage reports them.
                 with suppress(StoreError):
-                    await delete_objects(bucket, others, EarlierEpoch(directory, own))
+                    await delete_objects(bucket, [directory + name for name in listed], EarlierEpoch(directory, own))
         except StoreError as error:
             if not self._failure:
                 log.error("the object store %s cannot be used: %s", bucket.url, error)

@@ -116,6 +116,23 @@ def give_up(brokers: tuple[int, ...], dry_run: bool, target: Target) -> None:
     failures.run(lost_brokers.give_up(target, frozenset(brokers), dry_run=dry_run))
 
 
+@cluster.command("give-up-history")
+@target_options
+def give_up_history(target: Target) -> None:
+    """Give up what another history has written to the object store.
+
+    The store has another history after a return to disk snapshots, or after a copy of the disks has used it. Stop any
+    copy first. The other history's records are then deleted for good, even if a restored cluster still reads them.
+    To keep that history instead of this cluster's, use `blumfeld restore URL --allow-missing` with a new cluster.
+
+    \b
+      blumfeld cluster give-up-history
+    """
+    from cli.cluster import other_history
+
+    failures.run(other_history.give_up(target))
+
+
 @cluster.command()
 @_BROKER
 @click.option("--force", is_flag=True, help="Even if partitions are still assigned to it.")

@@ -8,17 +8,19 @@
     CLUSTER/topics/TOPIC_ID/PARTITION/restored                 a manifest of the segments of earlier clusters
     CLUSTER/state/metadata/VERSION, schemas/VERSION, groups/PARTITION/VERSION
     CLUSTER/state/points/STEM.point                            a restore point
+    CLUSTER/state/history/STEM                                 a step, which the controllers have recorded before
+    CLUSTER/state/history/NUMBER-conflict                      two histories have used the store up to that step
     CLUSTER/copies/TOPIC_ID/PARTITION/STEM.log                 a piece of the snapshot of a topic that is not tiered
     CLUSTER/brokers/ID-EPOCH                                   shows that a broker uses this store
-    CLUSTER/brokers/ID-started-TIME                            the process that has last claimed the id
     CLUSTER/marks/MARK                                         identifies the store
 
-A STEM is the sequence of the commit, or the number of the point, that is to introduce the object, and a random part.
-So no name is used twice. Since 0.7.0, the STEM of a manifest ends with `_MARK`.
+A STEM is the sequence of the commit, or the number of the point or step, that is to introduce the object, and a random
+part. So no name is used twice. Since 0.7.0, the STEM of a manifest ends with `_MARK`.
 """
 
 import hashlib
 import re
+from collections.abc import Iterable
 from typing import Final
 
 from cluster.ids import CLUSTER_ID_PATTERN, TopicIdPartition, Uuid
@@ -34,6 +36,7 @@ METADATA: Final = "state/metadata/"
 SCHEMAS: Final = "state/schemas/"
 GROUPS: Final = "state/groups/"
 POINTS: Final = "state/points/"
+HISTORY: Final = "state/history/"
 COPIES: Final = "copies/"
 MARKS: Final = "marks/"
 RESTORED: Final = "restored"
@@ -43,7 +46,9 @@ POINT_SUFFIX: Final = ".point"
 MANIFEST_SUFFIX: Final = ".manifest"
 COMMITTED_SUFFIX: Final = ".committed"
 
+_OFFSETS_PER_EPOCH: Final = 10**10
 _NUMBER: Final = re.compile(r"[0-9]{20}")
+_STEP: Final = re.compile(r"[0-9]{20}-(?:[0-9a-f]{32}|conflict)")
 _MARK: Final = re.compile(r"[0-9a-f]{12}")
 _CLUSTER: Final = re.compile(CLUSTER_ID_PATTERN + r"\.[0-9a-f]{12}/")
 
@@ -73,6 +78,23 @@ def number_name(number: int) -> str:
 
 def new_stem(sequence: int, unique: Uuid) -> str:
     return f"{number_name(sequence)}-{unique.hex()}"
+
+
+def steps_among(listed: Iterable[str]) -> list[str]:
+    """Return the steps and conflicts of a listing, which may also have the temporary files of unfinished PUTs."""
+    return list(filter(_STEP.fullmatch, listed))
+
+
+def conflict_name(step_number: int) -> str:
+    return f"{number_name(step_number)}-conflict"
+
+
+def highest_number(listed: Iterable[str]) -> int:
+    return max((number_of(name) or 0 for name in listed), default=0)
+
+
+def schemas_version(leader_epoch: int, end_offset: int) -> int:
+    return leader_epoch * _OFFSETS_PER_EPOCH + end_offset
 
 
 def new_mark(unique: bytes) -> str:

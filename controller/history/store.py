@@ -21,6 +21,7 @@ from cluster.metadata.history import (
     HistoryScope,
 )
 from cluster.metadata.serde import codec
+from cluster.metadata.store_history import is_history_key
 
 #: The history keeps the newest blocks that fit both limits.
 EVENTS_MAX = 50_000
@@ -142,6 +143,8 @@ class HistorySearch:
             (query.partition is None or event.partition in (None, query.partition))
             and query.node_id in (None, event.node_id)
             and self._is_selected(event.scope)
+            # These events are stored, as they are by 0.10.0, but nobody has changed a setting.
+            and not is_history_key(event.text.partition(": ")[2])
         )
 
 

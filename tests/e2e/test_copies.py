@@ -97,7 +97,7 @@ NOT_ASKED = {
     "changes the cluster": """produce, verify, topic add-partitions, topic alter, topic clear, topic compact,
         topic create, topic delete, topic delete-records, topic reassign, group delete, group evict, transaction abort,
         schema delete, schema register, cluster remove, cluster reset, cluster unregister, quorum add, quorum remove,
-        user create, user delete, acl add""",
+        user create, user delete, acl add, cluster give-up-history""",
     "is about processes or their files": """demo, up, down, node, run, fault, chaos, console, serve, config, registry,
         rest-proxy, salvage, completion""",
     "makes the copies": "backup, restore, store, mirror",

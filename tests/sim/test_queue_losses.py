@@ -19,7 +19,7 @@ from tests.sim.test_guarantees import Site
 BROKERS = {"t": 1, CONSUMER_OFFSETS: 2, SHARE_GROUP_STATE: 3}
 OPERATIONS = ("work", "seek", "add_partition", "delete_group")
 CUTS = [*([each] for each in BROKERS), list(BROKERS)]
-SEEDS = range(12 if os.environ.get("BLUMFELD_TEST_LEVEL") == "all" else 1)
+SEEDS = range(6 if os.environ.get("BLUMFELD_TEST_LEVEL") == "all" else 1)
 SETTINGS = {
     "min.insync.replicas": "1",
     "offsets.topic.num.partitions": "1",

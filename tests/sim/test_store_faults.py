@@ -5,6 +5,7 @@ import copy
 
 import pytest
 
+from cli.cluster.other_history import give_up_history
 from cli.topic.unclean import format_outlook, read_outlooks
 from client.admin.admin import ConfigChange, ConfigResource, ResourceType
 from cluster.bucket import names
@@ -222,9 +223,9 @@ def test_all_nodes_go_back_to_snapshots():
         await lab.write(range(30, 50))
         await asyncio.sleep(5)
         assert await lab.read() == values(range(50))
-        assert "went back to old snapshots" in await lab.problems()
-        lose(lab, names.COMMITTED_SUFFIX)
-        await asyncio.sleep(35)
+        assert "went back to disk snapshots" in (await lab.log_dir()).export_problem
+        await give_up_history(lab.admin)
+        await asyncio.sleep(5)
         assert (await lab.problems(), garbage(lab)) == ("", [])
         assert lab.objects(names.COMMITTED_SUFFIX)
         await lab.fail_over()
@@ -244,7 +245,7 @@ async def test_keys_that_may_not_delete_still_upload_after_a_restart(lab):
         raise StoreError("no right to delete")
 
     lab.store.delete = refuse
-    await lab.until(lambda: len(lab.objects(names.BROKERS)) == 2 * 3)
+    await lab.until(lambda: len(lab.objects(names.BROKERS)) == 3)
     await restart_all(lab)
     await fill(lab)
 

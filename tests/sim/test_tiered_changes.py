@@ -2,12 +2,10 @@
 
 import asyncio
 import errno
-from types import SimpleNamespace
 
 import pytest
 
-from broker.tiering import state_export, store_watch
-from broker.tiering.marks import StoreMarks
+from broker.tiering import state_export
 from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceType
 from client.offsets import OffsetAndMetadata
 from cluster.bucket.bucket import Bucket
@@ -279,29 +277,7 @@ async def test_nothing_is_deleted_while_the_store_has_commits_of_another_history
     await lab.delete_before(20)
     await asyncio.sleep(5)
     assert set(before) <= set(lab.objects())
-    assert "no object is deleted" in await lab.problems()
-
-
-def test_nothing_is_deleted_while_a_copy_of_the_disks_uses_the_store(monkeypatch):
-    monkeypatch.setattr(store_watch, "CHECK_MS", 500)
-    monkeypatch.setattr(store_watch, "BAN_MS", 4000)
-
-    async def story(lab):
-        await lab.create()
-        await lab.write(range(20))
-        await lab.evicted()
-        bucket, controller = Bucket(lab.store, "s3://simulated", 1000), SimpleNamespace(image=lab.image)
-        parts = {"bucket": bucket, "marks": StoreMarks(bucket, controller, None), "controller": controller}
-        copy = asyncio.create_task(store_watch.StoreWatch(broker_id=lab.state().leader, clock=lab.clock, **parts).run())
-        await lab.until(lambda: bucket.deletion_ban)
-        before = lab.objects("/segments/")
-        await lab.delete_before(20)
-        await asyncio.sleep(6)
-        assert (lab.objects("/segments/"), "stop the copy" in await lab.problems()) == (before, True)
-        copy.cancel()
-        await lab.until(lambda: not lab.objects("/segments/"))
-
-    TieredCluster().run(story)
+    assert "the store has another history" in (await lab.log_dir()).export_problem
 
 
 # Switching.

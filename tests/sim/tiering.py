@@ -198,6 +198,8 @@ class Tiering:
     async def _watch(self):
         while True:
             await asyncio.sleep(0.05)
+            if conflicts := [name for name in self._store.objects if name.endswith("-conflict")]:
+                raise Violation(f"R3: the cluster takes its own history for another: {conflicts}")
             for key, remote in self._partitions():
                 for replica in self._replicas(key) if remote is not None and not remote.is_empty else ():
                     if replica.log.log_start_offset > remote.end_offset:

@@ -22,7 +22,7 @@ from cluster.metadata.topic_names import INTERNAL_TOPICS, REPLAY_LEDGER, SCHEMAS
 from cluster.records.batch import iterate_batches
 from cluster.seams import ObjectMissing
 from tools.backup.bucket_groups import behind, not_beyond, within_logs
-from tools.backup.bucket_histories import other_history
+from tools.backup.bucket_histories import describe_conflict, other_history
 from tools.backup.manifest import (
     BackupError,
     Manifest,
@@ -153,7 +153,7 @@ async def read_contents(
     partitions, tiered = dict(user_partitions(metadata)), _tiered_topics(metadata)
     cuts = {key: (point or Point()).logs.get(key_text(key), PointLog()) for key in partitions}
     kept = tiered | _copied_topics(metadata, point or Point())
-    damage = []
+    damage = await describe_conflict(bucket, cluster)
     if metadata.cluster_value(UNFINISHED_RESTORE):
         damage.append(f"the restore into {cluster[:-1]} had not finished: prefer the source of that restore")
     if metadata.cluster_value(COPIES_MARK) and not (point and point.taken_ms):

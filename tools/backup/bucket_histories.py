@@ -1,4 +1,4 @@
-"""Notices that two histories have committed uploads of one partition, as after a return to snapshots of the disks."""
+"""Notices that two histories have used a cluster's directory, as after a return to snapshots of the disks."""
 
 from collections.abc import Sequence
 from contextlib import suppress
@@ -14,6 +14,19 @@ from cluster.seams import ObjectMissing
 
 #: The most earlier manifests of a partition that are read.
 _COMPARED_MAX: Final = 8
+
+
+async def describe_conflict(bucket: Bucket, cluster: str) -> list[str]:
+    """Return a sentence if a broker has found another history, which nobody has given up. Raises StoreError."""
+    listed = names.steps_among(await bucket.children(cluster + names.HISTORY))
+    if names.conflict_name(names.highest_number(listed)) not in listed:
+        return []
+    text = (
+        f"{cluster[:-1]} has two histories, because it went back to disk snapshots or a copy of its disks used the "
+        "store. If the cluster to keep still runs, use `blumfeld cluster give-up-history` there. --allow-missing takes "
+        "each part from the history that is ahead: then check the topics, configs, ACLs and schemas"
+    )
+    return [text]
 
 
 async def other_history(bucket: Bucket, directory: str, committed: Sequence[str], newest: RemoteManifest) -> str:

@@ -4,30 +4,12 @@ from collections.abc import Callable, Mapping
 from math import inf
 from typing import Final
 
-#: Another default would delete or refuse records, so a copy always sets these keys.
-_ALWAYS_SET: Final = (
-    "cleanup.policy",
-    "delete.retention.ms",
-    "max.message.bytes",
-    "message.timestamp.type",
-    "retention.bytes",
-    "retention.ms",
-)
-#: A copy sets these keys if its default differs.
-_KEPT_EQUAL: Final = (
-    "compression.type",
-    "max.compaction.lag.ms",
-    "message.timestamp.after.max.ms",
-    "message.timestamp.before.max.ms",
-    "min.compaction.lag.ms",
-)
-#: A copy sets these keys if its default is less safe.
-_DURABILITY: Final = ("flush.messages", "flush.ms", "min.insync.replicas", "unclean.leader.election.enable")
+from cluster.config.inherited_keys import ALWAYS_SET, DURABILITY, FLUSHING, KEPT_EQUAL
 
 #: Maps a value to a number that is higher if records are safer.
 _SAFETY: Final[Mapping[str, Callable[[str], float]]] = {
     **dict.fromkeys(("delete.retention.ms", "min.compaction.lag.ms", "min.insync.replicas"), int),
-    **dict.fromkeys(("flush.messages", "flush.ms"), lambda text: -int(text)),
+    **dict.fromkeys(FLUSHING, lambda text: -int(text)),
     **dict.fromkeys(("retention.bytes", "retention.ms"), lambda text: inf if int(text) < 0 else int(text)),
     "unclean.leader.election.enable": lambda text: text.strip().lower() != "true",
 }
@@ -38,9 +20,9 @@ def configs_to_set(inherited: Mapping[str, str], defaults: Mapping[str, str]) ->
     return {
         key: value
         for key, value in inherited.items()
-        if key in _ALWAYS_SET
-        or (key in _KEPT_EQUAL and value != defaults[key])
-        or (key in _DURABILITY and is_less_safe(key, defaults[key], value))
+        if key in ALWAYS_SET
+        or (key in KEPT_EQUAL and value != defaults[key])
+        or (key in DURABILITY and is_less_safe(key, defaults[key], value))
     }
 
 

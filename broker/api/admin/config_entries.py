@@ -23,6 +23,7 @@ from cluster.metadata.image import MetadataImage
 from cluster.metadata.mirroring import MIRROR_KEY_PREFIX
 from cluster.metadata.records import ResourceType
 from cluster.metadata.releases import V0_6
+from cluster.metadata.store_history import without_history
 from cluster.structures.value_class import value_class
 
 #: Tools take the presence of one of these keys for a throttle, so they are listed only while they are set.
@@ -129,7 +130,7 @@ class ConfigEntries:
 
     def of_broker(self, image: MetadataImage) -> Iterator[ConfigEntry]:
         """Yield the entries of this broker sorted by name, and then those that are set for one listener."""
-        overrides = image.broker_config(self._broker_id)
+        overrides = without_history(image.broker_config(self._broker_id))
         for name in sorted({*(BROKER_KEYS.keys() - _THROTTLE_KEYS), *overrides}):
             key = BROKER_KEYS.get(name)
             if key is None:
@@ -149,7 +150,7 @@ class ConfigEntries:
 
     def of_all_brokers(self, image: MetadataImage) -> Iterator[ConfigEntry]:
         """Yield the dynamic defaults of all brokers, sorted by name."""
-        values = image.configs.get((ResourceType.BROKER, ""), {})
+        values = without_history(image.configs.get((ResourceType.BROKER, ""), {}))
         for name in sorted(values):
             key = BROKER_KEYS.get(name)
             if key is None:

@@ -42,6 +42,7 @@ from cluster.metadata.commands import (
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import ResourceType
 from cluster.metadata.results import CommandFailed, ConfigsAltered
+from cluster.metadata.store_history import is_history_key
 from cluster.metadata.topic_names import is_legal_name
 from cluster.tasks.steps import Steps, collect
 from cluster.wire.messages.configs import (
@@ -179,7 +180,7 @@ class ConfigsApi:
                 ConfigReplacement(
                     resource_type=ResourceType(item.resource_type),
                     resource_name=item.resource_name,
-                    configs=tuple(ConfigValue(key=config.name, value=config.value) for config in item.configs),
+                    configs=self._replacement(item),
                 )
                 for item in request.resources
                 if item.resource_type in _ALTERABLE and _resource_key(item) not in local_results
@@ -239,6 +240,11 @@ class ConfigsApi:
         if not command.resources:
             return ConfigsAltered(resources=())
         return await submit_and_wait(self._controller, command, ALTER_TIMEOUT_MS)
+
+    def _replacement(self, item: AlterConfigsResource) -> tuple[ConfigValue, ...]:
+        """Clients do not see the record of the store's history, so they cannot repeat it."""
+        kept = [ConfigValue(key=key, value=value) for key, value in self._stored(item).items() if is_history_key(key)]
+        return (*(ConfigValue(key=config.name, value=config.value) for config in item.configs), *kept)
 
     def _stored(self, item: AlterConfigsResource | IncrementalAlterConfigsResource) -> Mapping[str, str]:
         if item.resource_type not in _ALTERABLE:

@@ -115,14 +115,27 @@ class EarlierEpoch:
         return self.directory.endswith(names.BROKERS) and broker_id == own_id and is_earlier
 
 
-ObjectReason = BelowStart | Unlisted | SwitchedOff | TopicDeleted | Superseded | InNoPoint | EarlierEpoch
+@dataclass
+class HistoryGivenUp:
+    """The one condition that can end: the version of a document may be used again. But no record is in a document."""
+
+    text = "an operator has given up the history that wrote them"
+    directory: str
+
+    def allows(self, name: str) -> bool:
+        return (self.directory + name).partition("/")[2].startswith((names.STATE, names.TOPICS))
+
+
+ObjectReason = (
+    BelowStart | Unlisted | SwitchedOff | TopicDeleted | Superseded | InNoPoint | EarlierEpoch | HistoryGivenUp
+)
 
 
 async def delete_objects(bucket: Bucket, candidates: Iterable[str], reason: ObjectReason) -> None:
     """Delete those of the objects that lie below the reason's directory and meet its condition. Raises StoreError."""
     directory = reason.directory
     allowed = [name for name in candidates if name.startswith(directory) and reason.allows(name[len(directory) :])]
-    if allowed and bucket.deletion_ban and not isinstance(reason, EarlierEpoch):
+    if allowed and bucket.deletion_ban and not isinstance(reason, EarlierEpoch | HistoryGivenUp):
         raise StoreError(bucket.deletion_ban)
     await bucket.delete(allowed, reason.text)
 

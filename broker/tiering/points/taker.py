@@ -59,6 +59,7 @@ class PointTaker:
         self._newest: tuple[int, str] | None = None
         self._point = Point()
         self._refusals = 0
+        self._given_up = services.history.given_up
         #: The logs of that point, and those that failed attempts have saved since.
         self._logs: dict[str, PointLog] = {}
         self._new_since_ms: int | None = None
@@ -70,6 +71,8 @@ class PointTaker:
 
     @property
     def problem(self) -> str:
+        if self._given_up != self._services.history.given_up:
+            return f"no restore point was taken since another history was given up: {self._failure or 'it is due'}"
         late_ms = 0 if self._due_since_ms is None else self._clock.now_ms() - self._due_since_ms
         if late_ms < (FAILING_MS if self._failure else WAITING_MS):
             return ""
@@ -81,8 +84,12 @@ class PointTaker:
         is_logged = False
         while True:
             await self._clock.sleep_ms(max(interval_ms, backoff_ms))
+            if not self._services.history.may_write:
+                continue
             try:
+                given_up = self._services.history.given_up
                 await self._work()
+                self._given_up = given_up
                 backoff_ms = 0
                 is_logged = False
                 self._failure = ""
@@ -112,13 +119,14 @@ class PointTaker:
         if not (self._services.watch.is_first() and self._images.image.supports(V0_7.level)):
             self._newest = None
             return
-        if self._newest is None or self._refusals != self._services.marks.refusals:
+        is_replaced = self._given_up != self._services.history.given_up
+        if self._newest is None or is_replaced or self._refusals != self._services.marks.refusals:
             await self._read_newest()
-        if self._is_due():
+        if is_replaced or self._is_due():
             self._due_since_ms = self._due_since_ms or self._clock.now_ms()
             await self._take()
             self._due_since_ms = self._new_since_ms = None
-        if self._garbage is not None and self._clock.now_ms() >= self._garbage[0]:
+        if self._garbage is not None and not self._bucket.deletion_ban and self._clock.now_ms() >= self._garbage[0]:
             (_, listed, reason), self._garbage = self._garbage, None
             try:
                 await self._services.marks.check()
@@ -178,6 +186,7 @@ class PointTaker:
             del self._logs[key]
         if lost:
             raise PointFailed("the store lacks objects of the topic snapshots")
+        await self._services.history.take_step()
         name = names.point_name(self._cluster, number, unique)
         await self._bucket.write(name, points.render_point(point))
         self._newest = (number, name)
