@@ -306,6 +306,12 @@ class ClusterRestore(ABC):
 
     async def _keep_file_defaults(self) -> None:
         """Set on each topic what it inherited from the old brokers' files, where the new default is less safe."""
+        # Manifests have both fields since 0.10.0.
+        if self._manifest.lacks_replays is None and not self._manifest.file_defaults:
+            self.notes.append(
+                "this backup is of an earlier release, and lacks what the old brokers' files had set -> check the "
+                "retention of the topics that set none of their own"
+            )
         kept, dropped = set[str](), set[str]()
         for index, topic in enumerate(self._topics):
             configs = dict(topic.configs)
