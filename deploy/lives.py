@@ -42,11 +42,13 @@ class Run:
         self._is_upgrading = verb == "upgrade"
         if self._is_upgrading:
             self._image = "blumfeld"
-        elif verb in ("restart", "down"):
+        elif verb in ("restart", "kill", "down"):
             self._project.compose(verb)
         elif verb == "recreate":
             self._project.compose("rm", "-sf", name)
-        replaced = {"restart": [], "recreate": [name], "edit": self._brokers}.get(verb, list(self._services))
+        replaced = {"restart": [], "kill": [], "recreate": [name], "edit": self._brokers}.get(
+            verb, list(self._services)
+        )
         for emptied in set(replaced).difference(self._life.volumes):
             self._kept.clear()
             if self._services[emptied].is_controller:

@@ -17,7 +17,7 @@ class Service(NamedTuple):
 class Life(NamedTuple):
     shape: str
     volumes: tuple[str, ...]
-    #: Each is `upgrade`, `restart`, `down`, `edit`, or `recreate SERVICE`. Only the first may be `upgrade`.
+    #: Each is `upgrade`, `restart`, `kill`, `down`, `edit`, or `recreate SERVICE`. Only the first may be `upgrade`.
     steps: tuple[str, ...]
 
     def __str__(self) -> str:
@@ -76,6 +76,6 @@ def lives(seed: int) -> Iterator[Life]:
     for shape, services in SHAPES.items():
         for size in range(len(services) + 1):
             for volumes in combinations(services, size):
-                steps = ["restart", "down", "edit", "edit", *(f"recreate {name}" for name in services)]
+                steps = ["restart", "kill", "down", "edit", "edit", *(f"recreate {name}" for name in services)]
                 rng.shuffle(steps)
                 yield Life(shape, volumes, ("upgrade", *steps))

@@ -44,9 +44,9 @@ class Cluster:
         for broker in self.brokers:
             if self.brokers[broker] in names:
                 self.world.fence(broker)
-        self.start(names, is_new=verb != "restart")
+        self.start(names, is_new=verb not in ("restart", "kill"), is_clean=verb != "kill")
 
-    def start(self, names, is_new):
+    def start(self, names, is_new, is_clean=False):
         for name in names:
             volumes = [self.services[name].volume] * (name in self.life.volumes)
             config = derive(self.life.variables(name, is_edited=self.is_edited), volumes).config()
@@ -57,6 +57,8 @@ class Cluster:
         for broker, name in self.brokers.items():
             if name in names:
                 command = registration(broker, self.world.index % 256, directory=self.disks[name])
+                if is_clean:
+                    command = replace(command, previous_broker_epoch=self.world.epoch(broker))
                 self.world.do(replace(command, setup=setup_of(self.files[name])))
                 self.world.unfence(broker)
 
