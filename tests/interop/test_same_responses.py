@@ -57,7 +57,7 @@ KNOWN_DIFFERENCES = {
     r"share_sessions: fetches (an unknown topic|for an unknown group) ": "Kafka fails with an unknown error",
     r"share_coordinator: an unknown (partition|topic) ": "the error is retriable, as the metadata may lag",
     r"share_coordinator: read .*/create_timestamp": "a tagged field of Blumfeld, which identifies the stored state",
-    r"share_coordinator: read .*/written_epoch": "a tagged field of Blumfeld, by which a leader notices lost records",
+    r"share_coordinator: (read|summary) .*/written_epoch": "a tagged field of Blumfeld, which shows lost records",
     r"absent_values: Fetch cluster_id ": "a sample has a replica id, which means nothing here",
     r"absent_values: Metadata topics.topic_id is zero": "without a name, Kafka fails with an unknown error",
     r"absent_values: Share(Fetch|Acknowledge) group_id is empty": "the id is invalid; Kafka finds no session for it",
