@@ -157,8 +157,9 @@ class Consumer(Generic[KeyT, ValueT]):
         """Commit (with enable.auto.commit), call the listener and leave the group, all within `timeout_ms`.
 
         A failed commit is logged but not raised, because the caller can no longer retry it. A second call waits for the
-        first. The commit leaves out the last records returned, with a warning, if the caller is handling an exception
-        other than `sys.exit(0)`, or if another task got them and is still running, was cancelled or has failed.
+        first. The commit leaves out the last records returned, with a warning, if the caller is handling an exception,
+        or if another task got them and is still running, was cancelled or has failed. `sys.exit(0)` counts as a normal
+        end, except in a signal handler.
         """
         await self._close(caller(), timeout_ms)
 
@@ -475,7 +476,7 @@ class Consumer(Generic[KeyT, ValueT]):
         `handled` may also be the offsets of the next records to read, such as `consumed()`. A partition that is no
         longer assigned is left out with a warning, and its new owner reads the records again.
         """
-        if self._closed:
+        if self._closed and self._listening_task is None:
             raise closed_error("consumer")
         if self._config.enable_auto_offset_store or self._coordinator is None:
             raise ConfigError("store_offsets() needs group.id and enable.auto.offset.store=false")
@@ -667,7 +668,7 @@ class Consumer(Generic[KeyT, ValueT]):
                     if self._is_auto_commit_enabled:
                         deadline = self._cluster.deadline(self._config.request_timeout_ms)
                         await self._commit_ignoring_errors(self._default_commit(), deadline)
-                    await self._call_listener(self._listener.on_partitions_revoked, partitions)
+                    await self._call_revoked(partitions)
                 case Lost():
                     self._cluster.problems.warn(
                         "partitions lost",
@@ -687,6 +688,14 @@ class Consumer(Generic[KeyT, ValueT]):
                 session.on_callback_done(callback)
             if self._session is session:
                 self._set_assignment(session.membership.owned)
+
+    async def _call_revoked(self, partitions: list[TopicPartition], deadline: Deadline | None = None) -> None:
+        """Call the listener, and commit the records that it marks."""
+        marks = self._progress.stored_offsets()
+        await self._call_listener(self._listener.on_partitions_revoked, partitions)
+        if self._is_auto_commit_enabled and self._progress.stored_offsets() != marks:
+            deadline = deadline or self._cluster.deadline(self._config.request_timeout_ms)
+            await self._commit_ignoring_errors(self._progress.commit_stored(), deadline)
 
     async def _call_listener(self, method: ListenerMethod, partitions: list[TopicPartition]) -> None:
         self._listening_task = asyncio.current_task()
@@ -717,10 +726,10 @@ class Consumer(Generic[KeyT, ValueT]):
                 await session.stop()
                 if self._is_auto_commit_enabled:
                     await self._commit_ignoring_errors(self._default_commit(), deadline)
-                if owned:
-                    is_lost = isinstance(session.membership.next_callback(), Lost)
-                    callback = self._listener.on_partitions_lost if is_lost else self._listener.on_partitions_revoked
-                    await self._call_listener(callback, sorted(owned))
+                if owned and isinstance(session.membership.next_callback(), Lost):
+                    await self._call_listener(self._listener.on_partitions_lost, sorted(owned))
+                elif owned:
+                    await self._call_revoked(sorted(owned), deadline)
             await self._wait_for_commits(deadline)
         finally:
             await session.stop()

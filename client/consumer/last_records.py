@@ -92,7 +92,7 @@ class LastRecords:
         elif has_failed or closer.raised.is_normal_exit or state is State.INTERRUPTED:
             self._include("sys.exit, an exception or a cancellation may have ended their work")
         elif state is State.RETURNED:
-            self._include("the task that got them may have returned them to another")
+            self._include("the task or thread that got them may have returned them to another")
         self._ready.in_hand = ()
         while self._by_task:
             self._by_task.popitem()[0].remove_done_callback(self._on_task_ended)

@@ -52,6 +52,11 @@ class Progress:
     def load(self, records_max: int) -> None:
         """Make the next records of the fetcher ready. Raises as `Fetcher.take` does."""
         self._ready.records.extend(self._fetcher.take(records_max, self.read_topic_ids))
+        if self._stored:
+            # After a truncation, other records have the offsets that were marked.
+            for partition, offset in self._ready.next_offsets().items():
+                if (mark := self._stored.get(partition)) is not None and mark[0].offset > offset:
+                    self._stored[partition] = OffsetAndMetadata(offset), mark[1]
 
     def assign(self, partitions: Collection[TopicPartition], *, from_committed: bool) -> None:
         """See `Fetcher.assign`."""
@@ -94,10 +99,10 @@ class Progress:
 
     def unfinished(self) -> dict[TopicPartition, int]:
         """Return the first offsets of the records in hand that the program has neither committed nor marked."""
-        self._ready.finish_before({partition: each.offset for partition, each in self._stored_offsets().items()})
+        self._ready.finish_before({partition: each.offset for partition, each in self.stored_offsets().items()})
         return self._ready.offsets_in_hand()
 
-    def _stored_offsets(self) -> dict[TopicPartition, OffsetAndMetadata]:
+    def stored_offsets(self) -> dict[TopicPartition, OffsetAndMetadata]:
         return {
             partition: offset
             for partition, (offset, topic_id) in self._stored.copy().items()
@@ -105,7 +110,7 @@ class Progress:
         }
 
     def commit_stored(self) -> PendingCommit:
-        return self._commits.add(self._stored_offsets(), self._fetcher.topic_id)
+        return self._commits.add(self.stored_offsets(), self._fetcher.topic_id)
 
     def commit_returned(self) -> PendingCommit:
         """Begin a commit of the returned records, except those in hand."""

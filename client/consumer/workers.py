@@ -4,11 +4,13 @@ import asyncio
 import inspect
 import sys
 import threading
+import traceback
 import weakref
 from collections.abc import Callable
 from contextvars import ContextVar
 from enum import Enum, auto
 from functools import wraps
+from itertools import pairwise
 from typing import Any, Final, NamedTuple, TypeVar, cast
 
 MethodT = TypeVar("MethodT", bound=Callable[..., Any])
@@ -23,15 +25,26 @@ class Raised(NamedTuple):
 
 
 def raised(error: BaseException | None) -> Raised:
-    """`sys.exit(0)` is no failure, but the exception in whose handler it is called stays one."""
-    if isinstance(error, SystemExit) and error.code in (0, None):
+    """`sys.exit(0)` is no failure, unless the program calls it while it handles an exception or a signal."""
+    if isinstance(error, SystemExit) and error.code in (0, None) and not _is_from_signal_handler(error):
         return Raised(raised(error.__context__).failure_id, is_normal_exit=True)
     return Raised(0 if error is None else id(error))
+
+
+def _is_from_signal_handler(error: BaseException) -> bool:
+    """A signal handler gets the frame that it interrupts as an argument, which may be part of `*args`."""
+    return any(
+        value is outer or (type(value) is tuple and any(each is outer for each in value))
+        for (outer, _), (inner, _) in pairwise(traceback.walk_tb(error.__traceback__))
+        for value in list(inner.f_locals.values())
+    )
 
 
 class Caller(NamedTuple):
     identity: "asyncio.Task[Any] | threading.Thread | None"
     raised: Raised
+    #: Whether the caller is a thread pool, which only returns the records to another thread.
+    is_pool: bool = False
 
 
 #: The reference is weak, because asyncio logs the exception of a task that nobody awaits only when it is dropped.
@@ -71,7 +84,7 @@ class State(Enum):
     RUNNING = auto()
     #: A task has raised, or was cancelled since it asked, even if it has caught that.
     INTERRUPTED = auto()
-    #: A task has returned a value, which may be the records.
+    #: A task or a thread pool has returned a value, which may be the records.
     RETURNED = auto()
     ENDED = auto()
 
@@ -80,10 +93,10 @@ class Worker:
     """A caller from one request for records to its next."""
 
     def __init__(self, asker: Caller) -> None:
-        self.identity = asker.identity
+        self.identity = None if asker.is_pool else asker.identity
         self.failure_id = asker.raised.failure_id
         self._cancellations = asker.identity.cancelling() if isinstance(asker.identity, asyncio.Task) else 0
-        self._last_state = State.ENDED
+        self._last_state = State.RETURNED if asker.is_pool else State.ENDED
         #: Whether another task has asked while this one had records.
         self.is_overtaken = False
 

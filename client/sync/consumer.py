@@ -1,8 +1,10 @@
 """The blocking consumer. The loop prepares records, which the caller's thread takes one by one."""
 
+import inspect
 import signal
 import threading
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from types import TracebackType
 from typing import Any, Final, Generic
@@ -28,6 +30,14 @@ from cluster.ids import TopicPartition
 
 #: Iteration gets the records of several polls at once, because a round trip to the loop costs as much as a hundred.
 _POLLS_PER_ROUND_TRIP: Final = 3
+
+
+def _is_called_by_pool() -> bool:
+    """Return whether the running method is the whole job of a thread pool, as in `to_thread(consumer.poll)`."""
+    frame = inspect.currentframe()
+    while frame is not None and frame.f_globals is globals():
+        frame = frame.f_back
+    return frame is not None and frame.f_globals.get("__name__") == ThreadPoolExecutor.__module__
 
 
 class _ListenerInCallingThread(RebalanceListener):
@@ -171,7 +181,7 @@ class Consumer(Facade[consumer.Consumer[KeyT, ValueT]], Generic[KeyT, ValueT]):
 
     def _fill(self, timeout_ms: int | None, max_records: int | None, *, was_stopped: bool) -> int:
         self._check_not_in_listener("poll")
-        self._client._last.on_request(calling_thread())
+        self._client._last.on_request(calling_thread()._replace(is_pool=_is_called_by_pool()))
         return self._thread.wait(self._client._fill(timeout_ms, max_records, was_stopped=was_stopped))
 
     def getmany(

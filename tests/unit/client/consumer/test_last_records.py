@@ -4,11 +4,13 @@ import asyncio
 import signal
 import sys
 from contextlib import nullcontext, suppress
+from functools import partial
 
 import pytest
 
-from client import Consumer
+from client import Consumer, RebalanceListener
 from cluster.config.values import ConfigError
+from tests.unit.client.consumer.test_consumer import fill
 from tests.unit.client.consumer.test_group_consumer import A, B, run, settings
 
 LEFT_OUT, INCLUDED, GOES_ON = "are not committed", "are committed, although", "call rewind() before the next poll"
@@ -43,6 +45,21 @@ async def exit_in_a_handler(consumer):
         await fail(consumer)
     except LookupError:
         sys.exit(0)
+
+
+async def exit_with_a_signal_handler(handler, consumer, *, is_signalled=True):
+    former = signal.signal(signal.SIGUSR1, handler)
+    try:
+        await read(consumer)
+        if is_signalled:
+            signal.raise_signal(signal.SIGUSR1)
+        handler(None, None)
+    finally:
+        signal.signal(signal.SIGUSR1, former)
+
+
+def shut_down(_number, _frame):
+    sys.exit(0)
 
 
 async def commit_and_exit(consumer):
@@ -122,6 +139,9 @@ async def commit_a_part_and_fail(consumer):
         (exit_normally, 3, [INCLUDED]),
         (exit_with_an_error, 0, [LEFT_OUT]),
         (exit_in_a_handler, 0, [LEFT_OUT]),
+        (partial(exit_with_a_signal_handler, shut_down), 0, [LEFT_OUT]),
+        (partial(exit_with_a_signal_handler, lambda *_: sys.exit()), 0, [LEFT_OUT]),
+        (partial(exit_with_a_signal_handler, shut_down, is_signalled=False), 3, [INCLUDED]),
         (commit_and_exit, 3, []),
         (read_in_a_task, 3, []),
         (fail_in_a_task, 0, [LEFT_OUT]),
@@ -231,3 +251,44 @@ def test_a_signal_ends_all_waiting_tasks():
     former = signal.getsignal(signal.SIGTERM)
     run(scenario)
     assert signal.getsignal(signal.SIGTERM) == former
+
+
+@pytest.mark.parametrize("rewinds", [False, True])
+def test_a_mark_does_not_cover_the_records_that_replace_truncated_ones(rewinds):
+    async def scenario(fake):
+        async with Consumer(settings(fake, enable_auto_offset_store=False)) as consumer:
+            consumer.assign([A])
+            await read(consumer)
+            consumer.store_offsets({A: 3})
+            log = fake.topics["orders"].logs[0]
+            del log.batches[2:]
+            log.end, log.leader_epoch, log.diverged = 2, 1, {0: 2}
+            fill(log, "new", "newer")
+            records = await consumer.poll(10_000)
+            if rewinds:
+                consumer.rewind()
+                assert await consumer.poll(10_000) == records
+        assert committed(fake) == 2
+
+    run(scenario)
+
+
+@pytest.mark.parametrize("rebalances", [False, True])
+def test_the_marks_of_a_listener_are_committed_before_its_partitions_are_revoked(rebalances):
+    async def scenario(fake):
+        class Listener(RebalanceListener):
+            def on_partitions_revoked(self, partitions):
+                while collected:
+                    consumer.store_offsets(collected.pop(0))
+
+        async with Consumer(settings(fake, enable_auto_offset_store=False)) as consumer:
+            consumer.subscribe("orders", Listener())
+            collected = [await anext(consumer) for _ in range(6)]
+            if rebalances:
+                fake.add_topic("other")
+                consumer.subscribe("other", Listener())
+                while collected:
+                    await consumer.poll(10)
+        assert committed(fake) == 3
+
+    run(scenario)

@@ -1,5 +1,6 @@
 """The blocking consumer: listeners, deserializers, wrong arguments and warnings."""
 
+import asyncio
 import inspect
 import signal
 import socket
@@ -7,7 +8,7 @@ import threading
 import time
 from collections import deque
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import closing, suppress
 
 import pytest
 
@@ -305,9 +306,25 @@ def test_close_leaves_out_the_record_of_a_thread_that_is_still_running(fake, has
     produce(fake, b"a")
     with ThreadPoolExecutor() as pool, sync.Consumer(settings(fake)) as consumer:
         consumer.assign([ORDERS])
-        pool.submit(next, consumer).result()
+        pool.submit(lambda: next(consumer)).result()
         if has_ended:
             pool.shutdown()
+    assert committed_offset(fake) == offset
+
+
+@pytest.mark.parametrize("method", ["poll", "getmany"])
+@pytest.mark.parametrize(("fails", "offset"), [(False, 1), (True, 0)])
+def test_the_thread_of_a_pool_that_only_polls_holds_no_record_back(fake, method, fails, offset):
+    async def main():
+        with suppress(LookupError), closing(sync.Consumer(settings(fake))) as consumer:
+            consumer.assign([ORDERS])
+            assert await asyncio.to_thread(getattr(consumer, method), 10_000)
+            if fails:
+                consumer.stop()
+                raise LookupError
+
+    produce(fake, b"a")
+    asyncio.run(main())
     assert committed_offset(fake) == offset
 
 
