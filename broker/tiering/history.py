@@ -63,6 +63,8 @@ class StoreHistory:
         #: in place. One that was here first goes on, so that a copy does not end the original's restore points.
         self.may_write = False
         self._failure = ""
+        #: None until this broker has the metadata.
+        self._given_up_at_start: str | None = None
         bucket.deletion_ban = _NOT_COMPARED
 
     @property
@@ -75,8 +77,9 @@ class StoreHistory:
 
     @property
     def given_up(self) -> str:
-        """Changes whenever another history was given up, which may have replaced or deleted any document."""
-        return self._controller.image.cluster_value(GIVEN_UP)
+        """Empty at the start. Changes whenever a history is given up, after which any document may be missing."""
+        value = self._controller.image.cluster_value(GIVEN_UP)
+        return "" if self._given_up_at_start in (None, value) else value
 
     @property
     def _own_number(self) -> int:
@@ -92,6 +95,8 @@ class StoreHistory:
             await self._clock.sleep_ms(_RETRY_MS if self._failure else _POLL_MS)
             if not watch.is_usable:
                 continue
+            if self._given_up_at_start is None:
+                self._given_up_at_start = self._controller.image.cluster_value(GIVEN_UP)
             is_asked = bool(self._controller.image.cluster_value(GIVE_UP)) and watch.is_first()
             is_ban_outdated = bool(self._bucket.deletion_ban) and not self.is_other
             if not (is_asked or is_ban_outdated or self._failure or self._clock.now_ms() >= due_ms):
@@ -189,6 +194,7 @@ class StoreHistory:
                 log.warning("an operator gives up the other history of the store %s", self._bucket.url)
                 cluster = names.cluster_directory(self._controller.image)
                 await remove_other_history(self._bucket, cluster, self.current_image, self._rng)
-                further[GIVEN_UP] = str(number)
+                # Another broker may have finished first, and the removal has then hit this cluster's new documents.
+                further[GIVEN_UP] = self._rng.uuid().hex()
             self._unwritten = await self._record(number, further)
             await self._write_step()

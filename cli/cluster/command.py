@@ -117,8 +117,9 @@ def give_up(brokers: tuple[int, ...], dry_run: bool, target: Target) -> None:
 
 
 @cluster.command("give-up-history")
+@click.option("-y", "--yes", is_flag=True, help="Do not ask in a terminal.")
 @target_options
-def give_up_history(target: Target) -> None:
+def give_up_history(yes: bool, target: Target) -> None:
     """Give up what another history has written to the object store.
 
     The store has another history after a return to disk snapshots, or after a copy of the disks has used it. Stop any
@@ -130,6 +131,13 @@ def give_up_history(target: Target) -> None:
     """
     from cli.cluster import other_history
 
+    if not yes and sys.stdin is not None and sys.stdin.isatty():
+        click.confirm(
+            f"The cluster at {target.bootstrap_servers} keeps the store. If that is a copy, the original loses its "
+            "later records for good. Go on?",
+            abort=True,
+            err=True,
+        )
     failures.run(other_history.give_up(target))
 
 

@@ -16,7 +16,7 @@ STEP_PREFIX: Final = f"{_PREFIX}step."
 BARRIER_PREFIX: Final = f"{_PREFIX}barrier."
 #: Set by `blumfeld cluster give-up-history`, and removed once that is done.
 GIVE_UP: Final = f"{_PREFIX}give.up"
-#: The number of the step with which another history was last given up.
+#: Gets a new random value whenever a broker has removed the objects of another history.
 GIVEN_UP: Final = f"{_PREFIX}given.up"
 #: The words by which a client recognizes the state in a broker's report.
 OTHER_HISTORY: Final = "the store has another history"

@@ -11,15 +11,16 @@ from itertools import product
 
 import pytest
 
-from broker.tiering import store_watch
+from broker.tiering import history, store_watch
 from cli.cluster.other_history import give_up_history
 from cli.failures import CommandFailed
-from client.admin.admin import ConfigResource, ResourceType
+from client.admin.admin import ConfigChange, ConfigResource, ResourceType
 from client.admin.health import check_health
 from client.offsets import OffsetAndMetadata
 from cluster.bucket import names
 from cluster.ids import TopicPartition
-from cluster.metadata.store_history import OTHER_HISTORY
+from cluster.metadata import exports
+from cluster.metadata.store_history import GIVE_UP, GIVEN_UP, OTHER_HISTORY, STEP_PREFIX, recorded_steps
 from cluster.security.acls import AclOperation, AclResourceType
 from cluster.wire.messages.configs import AlterableConfig, AlterConfigsRequest, AlterConfigsResource
 from tests.sim.store import StoreWeather
@@ -229,3 +230,81 @@ def test_a_restore_keeps_what_the_brokers_files_had_set():
     (old := TieredCluster(SETTINGS | files)).run(begin)
     config, _ = restored(old.store.objects)[1][T0]
     assert (config["flush.messages"], config["max.message.bytes"]) == ("1", "5000000")
+
+
+async def meet_another_history(lab):
+    await begin(lab)
+    lab.store.objects[names.cluster_directory(lab.image) + names.HISTORY + names.conflict_name(10**6)] = b""
+    await asyncio.sleep(2)
+
+
+def test_a_restart_long_after_a_history_was_given_up_is_no_problem():
+    async def story(lab):
+        await meet_another_history(lab)
+        await give_up_history(lab.admin)
+        lab.kill(1)
+        lab.start(1)
+        for _ in range(100):
+            await asyncio.sleep(0.05)
+            assert "given up" not in await problems(lab)
+
+    TieredCluster(SETTINGS).run(story)
+
+
+def test_a_slow_broker_that_gives_a_history_up_after_another_leaves_the_store_complete(monkeypatch):
+    seen = {}
+
+    async def story(lab):
+        async def first_removal_is_slow(*arguments, remove=history.remove_other_history):
+            if not seen:
+                seen["slow"] = True
+                lab.start(1)
+                await lab.until(lambda: lab.image.cluster_value(GIVEN_UP))
+                await asyncio.sleep(1)
+            await remove(*arguments)
+
+        await meet_another_history(lab)
+        await lab.stop(1)
+        await lab.write(range(4, 8), TopicPartition("_schemas", 0))
+        monkeypatch.setattr(history, "remove_other_history", first_removal_is_slow)
+        await lab.admin.alter_configs(ConfigResource(ResourceType.BROKER, ""), [ConfigChange(GIVE_UP, "true")])
+        await asyncio.sleep(6)
+        assert seen
+        assert not await problems(lab)
+        seen["contents"] = await contents(lab)
+
+    (old := TieredCluster(SETTINGS)).run(story)
+    assert restored(old.store.objects) == seen["contents"]
+
+
+def test_a_restore_leaves_out_the_steps_that_an_earlier_release_has_saved_as_configs(monkeypatch):
+    async def story(lab):
+        await restore(lab)
+        assert names.highest_number(recorded_steps(lab.image)) < 10**6
+
+    async def with_a_step(lab):
+        step = ConfigChange(STEP_PREFIX + names.number_name(10**6), "taken")
+        await lab.admin.alter_configs(ConfigResource(ResourceType.BROKER, ""), [step])
+        await begin(lab)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(exports, "without_history", dict)
+        (old := TieredCluster(SETTINGS)).run(with_a_step)
+    TieredCluster(SETTINGS, seed=7, objects=old.store.objects).run(story)
+
+
+def test_a_config_that_is_replaced_while_brokers_take_steps_loses_none():
+    async def story(lab):
+        await begin(lab)
+        await lab.admin.alter_configs(ConfigResource(ResourceType.BROKER, ""), [ConfigChange("max.connections", "99")])
+        for number in range(100):
+            values = {"min.insync.replicas": "2", "log.retention.ms": str(10**9 + number)}
+            configs = [AlterableConfig(name=key, value=value) for key, value in values.items()]
+            resource = AlterConfigsResource(resource_type=ResourceType.BROKER, configs=configs)
+            assert not (await lab.call(AlterConfigsRequest(resources=[resource]))).responses[0].error_code
+        await asyncio.sleep(2)
+        assert not await problems(lab)
+        assert not lab.image.cluster_value("max.connections")
+        assert lab.image.cluster_value("log.retention.ms") == values["log.retention.ms"]
+
+    TieredCluster(SETTINGS).run(story)

@@ -25,6 +25,7 @@ from cluster.metadata.commands import UserCredential
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.mirroring import MIRROR_PARTITIONS, MIRROR_SOURCE, MIRROR_SWITCH
 from cluster.metadata.remote_log import COPIES_MARK, UNFINISHED_RESTORE, EpochStart
+from cluster.metadata.store_history import without_history
 from cluster.metadata.topic_names import REPLAY_LEDGER, SCHEMAS, TRANSACTION_STATE
 from cluster.records.batch import iterate_batches
 from tools.backup.calls import BackupAdmin
@@ -474,7 +475,7 @@ def sliced(items: Sequence[T]) -> Iterator[Sequence[T]]:
 
 
 def without_local_keys(configs: Mapping[str, str]) -> dict[str, str]:
-    return {key: value for key, value in configs.items() if key not in _LOCAL_KEYS}
+    return {key: value for key, value in without_history(configs).items() if key not in _LOCAL_KEYS}
 
 
 def _changes(values: Mapping[str, str]) -> list[ConfigChange]:

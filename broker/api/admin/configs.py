@@ -42,7 +42,7 @@ from cluster.metadata.commands import (
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import ResourceType
 from cluster.metadata.results import CommandFailed, ConfigsAltered
-from cluster.metadata.store_history import is_history_key
+from cluster.metadata.store_history import is_history_key, without_history
 from cluster.metadata.topic_names import is_legal_name
 from cluster.tasks.steps import Steps, collect
 from cluster.wire.messages.configs import (
@@ -180,14 +180,14 @@ class ConfigsApi:
                 ConfigReplacement(
                     resource_type=ResourceType(item.resource_type),
                     resource_name=item.resource_name,
-                    configs=self._replacement(item),
+                    configs=tuple(ConfigValue(key=config.name, value=config.value) for config in item.configs),
                 )
                 for item in request.resources
                 if item.resource_type in _ALTERABLE and _resource_key(item) not in local_results
             ),
             validate_only=request.validate_only,
         )
-        result = await self._alter(command)
+        result = await self._alter(self._sparing_history(command))
         return AlterConfigsResponse(responses=_alter_responses(request.resources, result, local_results))
 
     @serves(INCREMENTAL_ALTER_CONFIGS, "0-1")
@@ -241,10 +241,23 @@ class ConfigsApi:
             return ConfigsAltered(resources=())
         return await submit_and_wait(self._controller, command, ALTER_TIMEOUT_MS)
 
-    def _replacement(self, item: AlterConfigsResource) -> tuple[ConfigValue, ...]:
-        """Clients do not see the record of the store's history, so they cannot repeat it."""
-        kept = [ConfigValue(key=key, value=value) for key, value in self._stored(item).items() if is_history_key(key)]
-        return (*(ConfigValue(key=config.name, value=config.value) for config in item.configs), *kept)
+    def _sparing_history(self, command: ReplaceConfigs) -> IncrementalAlterConfigs | ReplaceConfigs:
+        """Clients do not see the record of the store's history, and a broker may add to that record at any moment."""
+        configs = self._controller.image.configs
+        stored = [configs.get((each.resource_type, each.resource_name), {}) for each in command.resources]
+        if not any(is_history_key(key) for values in stored for key in values):
+            return command
+        resources = []
+        for item, values in zip(command.resources, stored, strict=True):
+            omitted = sorted(without_history(values).keys() - {each.key for each in item.configs})
+            changes = (
+                *(ConfigChange(key=each.key, operation=ConfigOperation.SET, value=each.value) for each in item.configs),
+                *(ConfigChange(key=key, operation=ConfigOperation.DELETE) for key in omitted),
+            )
+            resources.append(
+                ConfigChanges(resource_type=item.resource_type, resource_name=item.resource_name, changes=changes)
+            )
+        return IncrementalAlterConfigs(resources=tuple(resources), validate_only=command.validate_only)
 
     def _stored(self, item: AlterConfigsResource | IncrementalAlterConfigsResource) -> Mapping[str, str]:
         if item.resource_type not in _ALTERABLE:

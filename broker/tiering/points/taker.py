@@ -16,6 +16,7 @@ from cluster.ids import TopicIdPartition, broker_name
 from cluster.metadata.image import TopicImage
 from cluster.metadata.releases import V0_7
 from cluster.metadata.remote_log import COPIED_TOPICS
+from cluster.metadata.store_history import GIVEN_UP
 from cluster.metadata.topic_names import CONSUMER_OFFSETS
 from cluster.seams import Net, StoreError, Unavailable
 from cluster.wire.messages.backup import HOLD_MS_MAX
@@ -70,8 +71,15 @@ class PointTaker:
         self._has_copies = False
 
     @property
+    def _is_replaced(self) -> bool:
+        """Whether the newest point is the empty one that a broker writes when it gives up another history."""
+        is_empty = self._newest is not None and self._newest[0] > 0 and not self._point.taken_ms
+        is_unread = self._given_up != self._services.history.given_up
+        return is_unread or (is_empty and bool(self._images.image.cluster_value(GIVEN_UP)))
+
+    @property
     def problem(self) -> str:
-        if self._given_up != self._services.history.given_up:
+        if self._is_replaced:
             return f"no restore point was taken since another history was given up: {self._failure or 'it is due'}"
         late_ms = 0 if self._due_since_ms is None else self._clock.now_ms() - self._due_since_ms
         if late_ms < (FAILING_MS if self._failure else WAITING_MS):
@@ -119,10 +127,9 @@ class PointTaker:
         if not (self._services.watch.is_first() and self._images.image.supports(V0_7.level)):
             self._newest = None
             return
-        is_replaced = self._given_up != self._services.history.given_up
-        if self._newest is None or is_replaced or self._refusals != self._services.marks.refusals:
+        if self._newest is None or self._is_replaced or self._refusals != self._services.marks.refusals:
             await self._read_newest()
-        if is_replaced or self._is_due():
+        if self._is_replaced or self._is_due():
             self._due_since_ms = self._due_since_ms or self._clock.now_ms()
             await self._take()
             self._due_since_ms = self._new_since_ms = None
