@@ -43,7 +43,8 @@ class ControllerServer:
     """One controller process. Construct it inside the running event loop, and call `start` and `stop` once each.
 
     `quorum` is an optional factory that replaces the real quorum on `disk`. `is_new` means that this node has never
-    been part of a cluster, so an empty `disk` does not indicate lost metadata.
+    been part of a cluster, so an empty `disk` does not indicate lost metadata. `before_bootstrap` may raise an error
+    to keep this controller from creating a cluster.
     """
 
     def __init__(
@@ -57,6 +58,7 @@ class ControllerServer:
         spawner: Spawner,
         quorum: Callable[[StateMachine], RunningQuorum] | None = None,
         is_new: bool = True,
+        before_bootstrap: Callable[[], None] = lambda: None,
     ) -> None:
         assert config.controller_bind is not None, "this node is not a controller"
         self._listen = config.controller_bind
@@ -117,6 +119,7 @@ class ControllerServer:
             is_joining=lambda: self._quorum.is_joining or self._joining.is_pending,
             cached_result=machine.cached_result,
             bootstrap=bootstrap_command(config, rng),
+            before_bootstrap=before_bootstrap,
         )
         self._metrics = ControllerMetrics(self._quorum, lambda: self._service.is_active)
         fan_out.entry_listeners += [lambda _: self._history.on_entry(), self._metrics.on_entry]

@@ -141,6 +141,7 @@ class ControllerService:
         is_joining: Callable[[], bool],
         cached_result: Callable[[Uuid, int], bytes | None],
         bootstrap: Bootstrap,
+        before_bootstrap: Callable[[], None],
     ) -> None:
         """Register the handlers. `bootstrap` is proposed if the cluster does not exist yet."""
         self._clock = clock
@@ -158,6 +159,7 @@ class ControllerService:
         self._is_joining = is_joining
         self._cached_result = cached_result
         self._bootstrap = bootstrap
+        self._before_bootstrap = before_bootstrap
         self._active_term: int | None = None
         #: The last leader of the quorum that was not this controller.
         self._former_leader: int | None = None
@@ -200,6 +202,7 @@ class ControllerService:
         try:
             await self._quorum.barrier(BARRIER_TIMEOUT_MS)
             if not self._log.image.cluster_id:
+                self._before_bootstrap()
                 await self._proposer.propose(self._bootstrap, BARRIER_TIMEOUT_MS)
         except NotLeader:
             return not self._quorum.is_leader

@@ -100,7 +100,8 @@ def check_hides_no_data(inputs: Inputs, settings: Mapping[str, str]) -> None:
             raise ConfigError(
                 f"{other} has this node's data, but the node would start empty in {used[0]}. To keep the data, set "
                 f"KAFKA_LOG_DIRS={other} or move the files of {other}, also hidden ones, to {used[0]} while the node "
-                f"is stopped. To start empty, remove that data, or create the file {used[0]}/{NEW_DISK_FILE}"
+                "is stopped. To start empty, as when that data is another cluster's, create the file "
+                f"{used[0]}/{NEW_DISK_FILE}"
             )
 
 

@@ -67,9 +67,11 @@ class ContainerSettings:
         return node_config(properties, demands=self.demands, has_default_listeners=self.has_default_listeners)
 
 
-def derive_settings(inputs: Inputs) -> ContainerSettings:
-    """Raises ConfigError if the container must not start."""
+def derive_settings(inputs: Inputs, *, has_started: bool = False) -> ContainerSettings:
+    """Raises ConfigError if the container must not start. A node that `has_started` has removed its file `new-disk`."""
     settings = _derive(inputs)
+    if has_started:
+        return settings
     node = settings.node
     data_directory.check_hides_no_data(inputs, node.values)
     if unused := ", ".join(_variables_without_effect(inputs, settings)):

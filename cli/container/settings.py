@@ -25,7 +25,9 @@ _FILE_BYTES_MAX: Final = 2**24
 _ENTRIES_MAX: Final = 10_000
 
 
-def read_container(environment: Mapping[str, str], root: Path = Path("/")) -> ContainerSettings:
+def read_container(
+    environment: Mapping[str, str], root: Path = Path("/"), *, has_started: bool = False
+) -> ContainerSettings:
     """Read the settings from the environment and the file system under `root`. Raises ConfigError."""
     inputs = Inputs(
         variables=environment,
@@ -36,7 +38,7 @@ def read_container(environment: Mapping[str, str], root: Path = Path("/")) -> Co
         real_path=lambda name: str("/" / Path(os.path.relpath(_under_root(root, name).resolve(), root.resolve()))),
         subdirectories=lambda name: [f"{name}/{each}" for each in _subdirectories(_under_root(root, name))],
     )
-    return derive_settings(inputs)
+    return derive_settings(inputs, has_started=has_started)
 
 
 def _read(path: Path) -> bytes | Unreadable | None:

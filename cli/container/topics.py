@@ -117,7 +117,7 @@ async def _differences(admin: Admin, topic: TopicToCreate) -> str:
 
 def main() -> int:
     """Create the topics and return the exit code."""
-    settings = read_container(os.environ)
+    settings = read_container(os.environ, has_started=True)
     config = settings.config()
     set_up_logging(f"topics-{config.node_id}", config)
     # The broker refuses connections until it has started.

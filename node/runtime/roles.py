@@ -127,6 +127,7 @@ def run_controller(config: NodeConfig, wrap_net: NetWrapper | None, channel: Cha
             rng=SystemRng(),
             spawner=spawner,
             is_new=data_owner is None,
+            before_bootstrap=config.check_new_cluster,
         )
         auth.image = lambda: server.image
         net.set_cluster(lambda: server.image.cluster_id)
@@ -351,7 +352,7 @@ def _on_loop_exception(loop: asyncio.AbstractEventLoop, context: dict[str, Any])
 
 def _fail_stop(task: str, error: BaseException) -> None:
     """Exit immediately, because the process's state cannot be trusted after an unexpected error."""
-    if isinstance(error, StorageCorrupt | RegistrationRefused):
+    if isinstance(error, StorageCorrupt | RegistrationRefused | ConfigError):
         _exit_now(task, str(error), EXIT_REFUSED)
     _exit_now(task, repr(error), EXIT_DISK_FULL if _is_full_disk(error) else EXIT_FAIL_STOP)
 

@@ -15,7 +15,6 @@ from typing import Final
 from client import VERSION
 from cluster.config.further_brokers import PORT_STEP, further_brokers
 from cluster.config.node import NodeConfig, node_config
-from cluster.config.open_listeners import describe_open_controller
 from cluster.config.ports import describe_ports
 from cluster.config.properties import BrokerProperties
 from cluster.config.values import ConfigError
@@ -135,10 +134,13 @@ def run_node(
 
 
 def check_new_controller(config: NodeConfig) -> None:
-    """Raise ConfigError for a controller that is open by mistake, unless it has run before: an upgrade must go on."""
+    """Raise ConfigError if a controller that is open by mistake is sure to create a cluster.
+
+    One of several voters may only have lost its disk, so it refuses once it is elected to create the cluster.
+    """
     directories = config.properties.list("log.dirs") or [config.log_dir]
-    if config.unlisted_controller and not any(os.path.isdir(Path(each, CLUSTER_METADATA)) for each in directories):
-        raise ConfigError(": ".join(describe_open_controller(config.unlisted_controller, config.node_id)))
+    if len(config.voters) == 1 and not any(os.path.isdir(Path(each, CLUSTER_METADATA)) for each in directories):
+        config.check_new_cluster()
 
 
 def check_distinct(config: NodeConfig, further: Sequence[NodeConfig]) -> None:

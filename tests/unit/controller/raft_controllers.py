@@ -32,12 +32,12 @@ class Controllers:
         self.disks, self.servers, self.machines, self.quorums, self.spawners, self.failures = {}, {}, {}, {}, {}, {}
         self.client = self.network.net("broker-9")
 
-    async def start(self, *node_ids, rules=CURRENT.rules):
+    async def start(self, *node_ids, rules=CURRENT.rules, **options):
         for node_id in node_ids:
-            await self._start(node_id, RaftSettings(rules=rules))
+            await self._start(node_id, RaftSettings(rules=rules), **options)
         await asyncio.sleep(5)
 
-    async def _start(self, node_id, settings):
+    async def _start(self, node_id, settings, **options):
         voters = {each: address(each) for each in (1, 2, 3)}
         keys = {"node.id": str(node_id), "process.roles": "controller", "listeners": f"CONTROLLER://{address(node_id)}"}
         if node_id in voters:
@@ -58,7 +58,7 @@ class Controllers:
             return self.quorums[node_id]
 
         self.servers[node_id] = ControllerServer(
-            config=config, net=net, disk=disk, clock=clock, rng=rng, spawner=spawner, quorum=quorum
+            config=config, net=net, disk=disk, clock=clock, rng=rng, spawner=spawner, quorum=quorum, **options
         )
         await self.servers[node_id].start()
 

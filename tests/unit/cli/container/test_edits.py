@@ -19,6 +19,7 @@ from node.runtime.serving import check_new_controller
 from tests.containers.lives import SHAPES
 from tests.fakes.clocks import LoopClock
 from tests.unit.cli.container.test_node_settings import MAP, OWN, derive, said
+from tests.unit.controller.raft_controllers import scenario
 
 SERVICES = {f"{shape} {name}": each for shape in SHAPES for name, each in list(SHAPES[shape].items())[:2]}
 VOLUMES = ("/var/lib/kafka/data", "/bitnami/kafka", "/tmp/kafka-logs", "/kafka", "/mine")
@@ -136,7 +137,7 @@ def test_no_variable_is_dropped_unnamed(service):
 @pytest.mark.parametrize(
     ("host", "entry", "is_open"), [("", "", True), ("127.0.0.1", "", False), ("", ",CONTROLLER:PLAINTEXT", False)]
 )
-def test_an_unlisted_controller_beside_logins_stops_only_a_new_node(tmp_path, host, entry, is_open):
+def test_an_unlisted_controller_beside_logins_stops_only_a_new_cluster(tmp_path, host, entry, is_open):
     listeners = {"KAFKA_LISTENERS": f"OUT://:9092,CONTROLLER://{host}:9093", MAP: f"OUT:SASL_PLAINTEXT{entry}"}
     config = derive(SCRAM | listeners | {"KAFKA_LOG_DIRS": str(tmp_path)}).config()
     if is_open:
@@ -145,3 +146,26 @@ def test_an_unlisted_controller_beside_logins_stops_only_a_new_node(tmp_path, ho
         (tmp_path / "__cluster_metadata").mkdir()
     check_new_controller(config)
     assert len(LoginNotices(config, LoopClock()).for_status()) == is_open
+
+
+def test_one_of_several_voters_with_an_unlisted_controller_joins_a_cluster_but_creates_none(tmp_path):
+    variables = {
+        "KAFKA_LISTENERS": "SASL_PLAINTEXT://:9092,CONTROLLER://:9093",
+        "KAFKA_CONTROLLER_QUORUM_VOTERS": "1@a:9093,2@b:9093,3@c:9093",
+        "KAFKA_LOG_DIRS": str(tmp_path),
+    }
+    config = derive(SCRAM | variables).config()
+    check_new_controller(config)
+
+    async def story(controllers):
+        await controllers.start(1, 2, 3, before_bootstrap=config.check_new_cluster)
+        assert "add CONTROLLER:SSL" in str(controllers.failures.popitem())
+        assert not any(each.image.cluster_id for each in controllers.servers.values())
+        await controllers.kill(1, 2, 3)
+        await controllers.start(1, 2, 3)
+        await controllers.kill(1, 2, 3)
+        del controllers.disks[3]
+        await controllers.start(1, 2, 3, before_bootstrap=config.check_new_cluster)
+        assert all(each.image.cluster_id for each in controllers.servers.values())
+
+    scenario(story)

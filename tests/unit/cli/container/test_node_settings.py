@@ -94,6 +94,8 @@ def test_the_data_of_a_removed_variable_stops_the_start(tmp_path, volume, below)
     confirmation.parent.mkdir(parents=True)
     confirmation.touch()
     assert read_container({}, tmp_path).config().log_dir != volume + below
+    confirmation.unlink()
+    assert read_container({}, tmp_path, has_started=True).config().log_dir != volume + below
 
 
 @pytest.mark.parametrize("identity", [{"KAFKA_NODE_ID": "2"}, {"KAFKA_CLUSTER_ID": "another"}])
