@@ -339,9 +339,6 @@ class Accumulator:
                 return can_retry or not self._drop(batch)
             if self._settings.transactional:
                 return not self._drop(batch)
-            if state.has_gap:
-                # Blumfeld's brokers report a gap only to a retry, which may have been the last one.
-                can_retry = now_ms < self._deadline_ms(batch)
             if not can_retry or (code is ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER and not state.has_gap):
                 # Either retries are exhausted or the leader lost acknowledged records. Report the error.
                 return not self._drop(batch)

@@ -11,7 +11,7 @@ if the batch returns, and no earlier batch has come in between, it is its produc
 
 from typing import Final, NamedTuple
 
-from broker.log.producers.state import WINDOW, is_after
+from broker.log.producers.state import SEQUENCE_MASK, WINDOW, is_after
 from broker.replication.partition import Partition
 from broker.requests.responses import RequestContext
 from cluster.errors import ErrorCode, KafkaError
@@ -26,7 +26,7 @@ ENTRIES_MAX: Final = 10_000
 _FIRST_VERSION_WITH_NAMES: Final = 8
 
 
-class _Refused(NamedTuple):
+class _Position(NamedTuple):
     #: A refusal counts only in its leader epoch, because the next election can separate the batches again.
     leader_epoch: int
     producer_epoch: int
@@ -35,8 +35,8 @@ class _Refused(NamedTuple):
 
 class BatchOrder:
     def __init__(self) -> None:
-        #: By partition and producer id, the refused batches that no earlier batch has followed.
-        self._refused: dict[tuple[TopicIdPartition, int], list[_Refused]] = {}
+        #: By partition and producer id, the batches that count as the oldest unless an earlier one arrives first.
+        self._oldest: dict[tuple[TopicIdPartition, int], list[_Position]] = {}
 
     def on_arrival(self, partition: Partition, records: Buffer) -> BatchHeader | None:
         """Call this for every batch, before anything can refuse it. Return its header if the batch needs `check`."""
@@ -46,11 +46,11 @@ class BatchOrder:
         if header.magic != MAGIC or header.producer_id < 0 or header.base_sequence < 0:
             return None
         key = (partition.key, header.producer_id)
-        refused = self._refused.pop(key, ()) if self._refused else ()
+        known = self._oldest.pop(key, ()) if self._oldest else ()
         if not partition.log.producers.is_ahead(header):
             return None
-        if kept := [each for each in refused if not is_after(each.sequence, header.base_sequence)]:
-            self._refused[key] = kept
+        if kept := [each for each in known if not is_after(each.sequence, header.base_sequence)]:
+            self._oldest[key] = kept
         return header
 
     def check(self, partition: Partition, header: BatchHeader, context: RequestContext) -> None:
@@ -58,21 +58,32 @@ class BatchOrder:
         producers = partition.log.producers
         if not (producers.is_ahead(header) and _retries_in_order(context)):
             return
-        producer_id, producer_epoch, sequence = header.producer_id, header.producer_epoch, header.base_sequence
-        batch = _Refused(partition.leading().role.leader_epoch, producer_epoch, sequence)
-        producers.check_epoch(producer_id, producer_epoch)
-        key = (partition.key, producer_id)
-        earlier = [each for each in self._refused.get(key, ()) if each[:2] == batch[:2]]
-        if batch in earlier:
+        position = _Position(partition.leading().role.leader_epoch, header.producer_epoch, header.base_sequence)
+        producers.check_epoch(header.producer_id, header.producer_epoch)
+        key = (partition.key, header.producer_id)
+        if position not in self._oldest.get(key, ()):
+            self._add(key, position)
+            raise KafkaError(
+                ErrorCode.NOT_ENOUGH_REPLICAS,
+                f"{partition.log.partition} lacks the batch of producer {header.producer_id} before sequence "
+                f"{header.base_sequence}; retry all batches in order",
+            )
+
+    def on_failed(self, partition: Partition, records: Buffer, code: ErrorCode) -> None:
+        """Kafka's rules have refused a batch. If the producer will not retry it, the next batch is the oldest."""
+        if code.retriable or partition.leadership is None or len(records) < HEADER_SIZE:
             return
-        self._refused[key] = [*earlier[: WINDOW - 1], batch]
-        if len(self._refused) > ENTRIES_MAX:
-            evict_oldest(self._refused)
-        raise KafkaError(
-            ErrorCode.NOT_ENOUGH_REPLICAS,
-            f"{partition.log.partition} has no batch of producer {producer_id} that ends before sequence {sequence}; "
-            "retry all batches in order",
-        )
+        header = unpack_header(records, 0)
+        if header.producer_id >= 0:
+            sequence = (header.last_sequence + 1) & SEQUENCE_MASK
+            position = _Position(partition.leadership.role.leader_epoch, header.producer_epoch, sequence)
+            self._add((partition.key, header.producer_id), position)
+
+    def _add(self, key: tuple[TopicIdPartition, int], position: _Position) -> None:
+        of_same_epochs = [each for each in self._oldest.get(key, ()) if each[:2] == position[:2]]
+        self._oldest[key] = [*of_same_epochs[: WINDOW - 1], position]
+        if len(self._oldest) > ENTRIES_MAX:
+            evict_oldest(self._oldest)
 
 
 def _retries_in_order(context: RequestContext) -> bool:

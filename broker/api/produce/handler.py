@@ -140,9 +140,14 @@ class ProduceApi:
             if ahead is not None and pending is not None and not is_burst:
                 self._order.check(partition, ahead, pending.context)
             origin = AppendOrigin.BURST if is_burst else AppendOrigin.CLIENT
-            self._appender.append(
-                partition, records, acks, pending, response, origin=origin, transaction_verified=False
-            )
+            try:
+                self._appender.append(
+                    partition, records, acks, pending, response, origin=origin, transaction_verified=False
+                )
+            except KafkaError as failure:
+                if not is_burst:
+                    self._order.on_failed(partition, records, failure.code)
+                raise
             if is_burst:
                 partition.traffic.produce_requests += cast(BurstBatches, data.records).request_count - 1
         except KafkaError as error:

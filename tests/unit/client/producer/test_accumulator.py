@@ -238,17 +238,6 @@ def test_batches_after_a_failed_batch_are_resequenced_under_a_new_epoch() -> Non
         made.on_acknowledged(batch)
 
 
-def test_the_successor_of_a_failed_batch_is_resequenced_after_its_last_retry() -> None:
-    made = accumulator(retries=1)
-    put_batches(made, 2)
-    first, second = drain(made), drain(made)
-    assert not made.on_failed(first, ErrorCode.MESSAGE_TOO_LARGE, 0, 0)
-    assert made.on_failed(second, ErrorCode.NOT_ENOUGH_REPLICAS, 0, 0)
-    assert made.on_failed(drain(made), ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, 0, 0)
-    assert sequence(drain(made)) == (1, 0)
-    assert not made.on_failed(second, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, 0, 0)
-
-
 def test_the_successor_of_an_expired_but_written_batch_is_not_duplicated() -> None:
     """A batch expires with an unknown outcome. Its successor was accepted, so the successor must not be resequenced."""
     made = accumulator(delivery_timeout_ms=100)

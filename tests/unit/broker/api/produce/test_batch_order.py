@@ -3,6 +3,7 @@
 import pytest
 
 from broker.api.produce.batch_order import ENTRIES_MAX, BatchOrder
+from broker.log.config import LogConfig
 from broker.requests.responses import ClientSoftware, RequestContext
 from cluster.errors import ErrorCode, KafkaError
 from cluster.records.batch import parse_header
@@ -42,6 +43,14 @@ def test_the_responses_depend_on_the_order_and_not_on_the_time(tmp_path, sequenc
         broker.replicas.partition("t", 0).leading().on_tick(broker.clock.now_ms())
         responses.append(send(broker, sequence))
     assert responses == codes
+
+
+def test_the_batches_behind_one_that_has_failed_for_good_need_no_retry(tmp_path):
+    broker = alone(tmp_path, LogConfig(max_message_bytes=100))
+    assert send(broker, 0) == OK
+    too_large = batch("v" * 100, producer_id=7, producer_epoch=0, base_sequence=1)
+    assert only(broker.ask(one(too_large), 9)).error_code == ErrorCode.MESSAGE_TOO_LARGE
+    assert [send(broker, sequence) for sequence in (2, 3, 4, 5, 7)] == [GAP] * 4 + [RETRY]
 
 
 def test_a_refusal_counts_only_in_its_leader_epoch(tmp_path):
