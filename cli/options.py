@@ -20,15 +20,17 @@ from cluster.config.properties import parse_properties
 from cluster.config.text import decode_text
 from cluster.config.values import ConfigError, did_you_mean
 from cluster.former_names import add_former_names
-from tools.default_cluster import known_cluster, running_cluster
+from tools.default_cluster import known_clusters
 from tools.local_cluster import (
     CLIENT_FILE,
     CLUSTER_FILE,
     DIRECTORY_VARIABLE,
     IS_DEFAULT_KEY,
     LOCAL_DIRECTORY_KEY,
+    addresses_of,
     find_temporary_cluster,
     has_own_cluster_file,
+    is_running,
     shell_path,
     with_live_authorities,
 )
@@ -48,14 +50,32 @@ _PROBE_TIMEOUT_S: Final = 0.5
 HELP_OPTIONS: Final = {"help_option_names": ["-h", "--help"]}
 
 
+def _running_cluster() -> Path | None:
+    running = list(filter(is_running, known_clusters()))
+    if len(running) > 1:
+        choices = " or ".join(f"--dir {shell_path(each)}" for each in running)
+        raise click.UsageError(f"two clusters of `blumfeld up` are running -> pass {choices}")
+    return running[0] if running else None
+
+
+def _has_server(directory: Path, servers: str) -> bool:
+    """Return whether one of `servers` belongs to the cluster in `directory`."""
+    own = ",".join(filter(None, addresses_of(directory))).split(",")
+    return any(each.strip().replace("localhost", "127.0.0.1") in own for each in servers.split(","))
+
+
 def _given_or_known_cluster(ctx: click.Context, param: click.Parameter, directory: Path | None) -> Path | None:
     if directory is not None or ctx.resilient_parsing:
         return directory
-    if (directory := known_cluster()) is None:
+    if has_own_cluster_file(Path(), os.getuid()):
+        directory = Path.cwd()
+    elif (directory := _running_cluster() or next(iter(known_clusters()), None)) is None:
         raise click.UsageError(
             "no cluster of `blumfeld up` is known -> pass its --dir, or start one: blumfeld up --detach\n"
             "For containers, use `docker compose kill`, `stop`, `start`, `pause` or `down` instead."
         )
+    if (servers := os.environ.get(SERVERS_VARIABLE)) and not _has_server(directory, servers):
+        raise click.UsageError(f"{SERVERS_VARIABLE} names another cluster than the one in {directory} -> pass --dir")
     click.echo(f"using the cluster in {directory}", err=True)
     return directory
 
@@ -221,10 +241,12 @@ def _resolve_target(
             local = _local_servers()
             servers = ",".join(local)
             directory = find_temporary_cluster(local[0], Path(tempfile.gettempdir()), os.getuid())
-            if directory is None and (directory := running_cluster()) is not None:
+            if directory is None and (directory := _running_cluster()) is not None:
                 click.get_current_context().meta[IS_DEFAULT_KEY] = True
                 nodes = read_bootstrap_servers(directory)
                 servers = ",".join(filter(_is_listening, nodes.split(","))) or nodes
+                if not _has_server(directory, local[0]) and _is_listening(local[0]):
+                    click.echo(f"using the cluster in {directory}, and not the one at {local[0]}", err=True)
     click.get_current_context().meta[LOCAL_DIRECTORY_KEY] = directory
     if from_file is None:
         from_file = {} if directory is None else read_local_client_file(directory, settings)

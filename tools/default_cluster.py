@@ -10,7 +10,7 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
-from tools.local_cluster import has_own_cluster_file, is_running
+from tools.local_cluster import has_own_cluster_file
 
 
 def default_directory() -> Path:
@@ -28,19 +28,9 @@ def remember(directory: Path) -> None:
         link.symlink_to(directory)
 
 
-def running_cluster() -> Path | None:
-    return next(filter(is_running, _known_clusters()), None)
-
-
-def known_cluster() -> Path | None:
-    """Return the cluster in the working directory, else one that runs, else one that is stopped."""
-    if has_own_cluster_file(Path(), os.getuid()):
-        return Path.cwd()
-    return running_cluster() or next(iter(_known_clusters()), None)
-
-
-def _known_clusters() -> list[Path]:
-    candidates = (Path(os.path.realpath(_link())), default_directory())
+def known_clusters() -> list[Path]:
+    """Return at most two directories, with that of the latest cluster first."""
+    candidates = dict.fromkeys(Path(os.path.realpath(each)) for each in (_link(), default_directory()))
     return [each for each in candidates if has_own_cluster_file(each, os.getuid())]
 
 

@@ -16,7 +16,14 @@ from cli.options import (
     target_options,
     throttle_option,
 )
-from tools.local_cluster import DIRECTORY_VARIABLE, LOCAL_DIRECTORY_KEY, TEST_DIRECTORY_PREFIX, addresses_of
+from tools.local_cluster import (
+    DIRECTORY_VARIABLE,
+    IS_DEFAULT_KEY,
+    LOCAL_DIRECTORY_KEY,
+    TEST_DIRECTORY_PREFIX,
+    addresses_of,
+    shell_path,
+)
 
 _BROKER = click.argument("broker", type=click.IntRange(0, 2**31 - 1))
 _DRY_RUN = click.option("--dry-run", is_flag=True, help="Only show the plan.")
@@ -219,6 +226,8 @@ def reset(keep_topics: bool, yes: bool, target: Target) -> None:
         directory = of_run
     elif directory is None:
         raise click.UsageError("only a local cluster can be reset -> pass its --dir")
+    elif IS_DEFAULT_KEY in click.get_current_context().meta:
+        raise click.UsageError(f"a reset deletes all records -> name the cluster, as in: --dir {shell_path(directory)}")
     elif not yes:
         loss = f"all records of the cluster in {directory} would be lost"
         if not sys.stdin.isatty():
