@@ -6,7 +6,6 @@ fixture. See docs/testing.md.
 
 import os
 import re
-import warnings
 from collections.abc import Callable, Generator, Iterator
 from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
@@ -150,14 +149,14 @@ def _marker_options(test: pytest.Item) -> dict[str, Any]:
 
 
 def _run_cluster(config: "pytest.Config", spec: _ClusterSpec) -> Iterator["Cluster"]:
-    from blumfeld.testing import ClusterWarning, local_cluster
+    from blumfeld.testing import _warn, local_cluster
     from testkit.local.cluster import ignored_settings
 
     run = _runs[config]
     with local_cluster(spec.nodes, settings=run.project_settings | spec.settings, faults=spec.faults) as cluster:
         # pytest hides the standard error of a test that passes.
         for warning in ignored_settings(cluster._require_local().local):
-            warnings.warn(warning, ClusterWarning, stacklevel=1)
+            _warn(warning)
         run.clusters.append(cluster)
         yield cluster
         run.clusters.remove(cluster)

@@ -92,6 +92,37 @@ def test_that_comes_after(blumfeld_cluster, blumfeld_topic):
     assert "ClusterWarning: num.partitons is not a known key" in output
 
 
+WARNED = """
+import pytest
+from blumfeld.sync import Consumer
+from blumfeld.testing import ClusterWarning
+
+pytestmark = pytest.mark.blumfeld(nodes=1, settings={"num.partitons": 2})
+
+@pytest.mark.parametrize("case", [0, pytest.param(1, marks=[
+    pytest.mark.filterwarnings("error::blumfeld.testing.ClusterWarning"),
+    pytest.mark.xfail(raises=ClusterWarning),
+])])
+def test_with_warnings(blumfeld_clean, case):
+    cluster = blumfeld_clean
+    settings = {"bootstrap.servers": cluster.bootstrap_servers, "auto.offset.reset": "earliest"}
+    with cluster.topic("prices", configs={"cleanup.policy": "compact"}), Consumer(settings, group_id="g") as consumer:
+        cluster.send("prices", 3, 4, key="tea")
+        cluster.compact("prices")
+        cluster.send("other", 1)
+        consumer.subscribe("prices")
+        assert [each.value for each in consumer.poll(30_000)] == [b"4"]
+        consumer.commit()
+        cluster.wait_until_consumed("g")
+"""
+
+
+def test_a_warning_fails_a_test_only_if_the_filter_names_its_class(tmp_path):
+    output = pytest_on(tmp_path, WARNED, "-W", "error::UserWarning")
+    assert "1 passed, 1 xfailed" in output, output
+    assert "ClusterWarning: the wait has left out other" in output
+
+
 def test_a_forked_child_that_exits_leaves_the_cluster_to_its_parent():
     program = """
 import os, sys
