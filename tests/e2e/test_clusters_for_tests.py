@@ -95,13 +95,11 @@ def test_that_comes_after(blumfeld_cluster, blumfeld_topic):
 WARNED = """
 import pytest
 from blumfeld.sync import Consumer
-from blumfeld.testing import ClusterWarning
 
 pytestmark = pytest.mark.blumfeld(nodes=1, settings={"num.partitons": 2})
 
 @pytest.mark.parametrize("case", [0, pytest.param(1, marks=[
     pytest.mark.filterwarnings("error::blumfeld.testing.ClusterWarning"),
-    pytest.mark.xfail(raises=ClusterWarning),
 ])])
 def test_with_warnings(blumfeld_clean, case):
     cluster = blumfeld_clean
@@ -118,8 +116,10 @@ def test_with_warnings(blumfeld_clean, case):
 
 
 def test_a_warning_fails_a_test_only_if_the_filter_names_its_class(tmp_path):
-    output = pytest_on(tmp_path, WARNED, "-W", "error::UserWarning")
-    assert "1 passed, 1 xfailed" in output, output
+    output = pytest_on(tmp_path, WARNED, "-rfE", "-W", "error::UserWarning")
+    assert "1 failed, 1 passed" in output, output
+    assert "FAILED test_project.py::test_with_warnings[nodes=1 num.partitons=2-1]" in output
+    assert "blumfeld.testing.ClusterWarning: the wait" in output
     assert "ClusterWarning: the wait has left out other" in output
 
 
