@@ -12,6 +12,7 @@ from cluster.wire.messages import consumer_protocol, groups
 from cluster.wire.messages.consumer_groups import ConsumerGroupHeartbeatRequest
 from cluster.wire.messages.share_groups import ShareGroupHeartbeatRequest
 from cluster.wire.messages.streams_groups import StreamsGroupHeartbeatRequest, Subtopology, Topology
+from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.unit.broker.coordinator.groups.offsets_rig import DAY_MS, OffsetsRig, RecordingWaiter, image_of
 
 
@@ -171,6 +172,19 @@ def test_a_static_member_that_restarts_unchanged_causes_no_rebalance(kind, limit
         member.stop()
         member.fail_over()
     assert len(epochs) == 1
+
+
+@known_fault
+def test_an_added_partition_that_the_assignor_has_left_out_causes_no_further_rebalance(fails_over):
+    member = Classic(fails_over, "static")
+    member.limit = 1
+    member.start("orders")
+    member.add_partition()
+    member.start("orders", member_id=member.member_id)
+    epoch = member.epoch
+    member.fail_over()
+    member.start("orders")
+    assert member.epoch == epoch, KNOWN_FAULT
 
 
 def test_a_rebalance_with_the_leaders_old_metadata_hides_no_partition(fails_over):
