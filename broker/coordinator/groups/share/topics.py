@@ -55,7 +55,7 @@ class GroupTopics(NamedTuple):
         return GroupTopics(self.initializing - done, self.initialized | done, self.deleting, self.added - done)
 
     def initialize_again(self, keys: Iterable[TopicIdPartition]) -> "GroupTopics":
-        """Nobody knows how far the group had come in a partition whose state is lost, so no record may be skipped."""
+        """The progress of the group in a partition whose state is lost is unknown, so no record may be skipped."""
         lost = self.initialized.intersection(keys)
         return GroupTopics(self.initializing | lost, self.initialized - lost, self.deleting, self.added | lost)
 
