@@ -7,6 +7,7 @@ hooks: [docs/site_files.py]
 not_in_nav: |
   /docs/README.md
   /bench/README.md
+  /proto/README.md
   /docs/adr/*
 validation: { omitted_files: warn, unrecognized_links: warn, anchors: warn }
 nav:
