@@ -16,7 +16,7 @@ import clusters
 import toolchain
 
 from testkit.local.readiness import brokers_seen_by
-from testkit.temporary.defaults import TEST_SETTINGS
+from testkit.temporary.defaults import DELAY, SINGLE_PARTITION_DELAY, TEST_SETTINGS
 
 KINDS = {
     "classic": "classic group",
@@ -25,6 +25,8 @@ KINDS = {
     "queue": "share group, `blumfeld_queue`",
 }
 _TIMEOUT_S = 600
+#: The tests' topics have one partition, so the other clusters get the delay that Blumfeld has for those.
+_DELAY_MS = TEST_SETTINGS[SINGLE_PARTITION_DELAY]
 #: The mock cluster has no admin API, and creates a topic at its first use.
 _MOCK_CONFTEST = """
 import pytest
@@ -43,7 +45,7 @@ def blumfeld(directory: Path) -> Iterator[None]:
 
 @contextmanager
 def kafka(directory: Path) -> Iterator[str]:
-    settings = {"default.replication.factor": "3", "min.insync.replicas": "2", **TEST_SETTINGS}
+    settings = {"default.replication.factor": "3", "min.insync.replicas": "2", **TEST_SETTINGS, DELAY: _DELAY_MS}
     with clusters.servers(clusters.Kafka, settings=settings) as cluster:
         deadline = time.monotonic() + _TIMEOUT_S
         for host, port in (each.split(":") for each in cluster.bootstrap.split(",")):
@@ -62,9 +64,7 @@ def mock(directory: Path) -> Iterator[str]:
     error = ctypes.create_string_buffer(512)
     client = ctypes.c_void_p(library.rd_kafka_new(0, None, error, ctypes.c_size_t(len(error))))
     cluster = ctypes.c_void_p(library.rd_kafka_mock_cluster_new(client, len(clusters.NODES)))
-    library.rd_kafka_mock_group_initial_rebalance_delay_ms(
-        cluster, int(TEST_SETTINGS["group.initial.rebalance.delay.ms"])
-    )
+    library.rd_kafka_mock_group_initial_rebalance_delay_ms(cluster, int(_DELAY_MS))
     library.rd_kafka_mock_set_group_consumer_heartbeat_interval_ms(
         cluster, int(TEST_SETTINGS["group.consumer.heartbeat.interval.ms"])
     )

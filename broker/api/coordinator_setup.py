@@ -204,6 +204,7 @@ def _group_config(properties: BrokerProperties, agreed: Mapping[str, str]) -> Gr
         session_timeout_ms_min=int(agreed["group.min.session.timeout.ms"]),
         session_timeout_ms_max=int(agreed["group.max.session.timeout.ms"]),
         initial_rebalance_delay_ms=properties.integer("group.initial.rebalance.delay.ms"),
+        single_partition_delay_ms=properties.integer("blumfeld.group.single.partition.delay.ms"),
         size_max=int(agreed["group.max.size"]),
         offset_metadata_bytes_max=int(agreed["offset.metadata.max.bytes"]),
         offsets_retention_ms=int(agreed["offsets.retention.minutes"]) * 60_000,

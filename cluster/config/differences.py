@@ -138,7 +138,7 @@ OWN_KEYS: Final[Mapping[str, str]] = {
         group.streams.initial.rebalance.delay.ms group.streams.num.standby.replicas
         group.streams.rack.aware.assignment.tags group.share.session.timeout.ms group.share.heartbeat.interval.ms
         group.share.assignment.interval.ms group.share.record.lock.duration.ms group.share.delivery.count.limit
-        group.share.partition.max.record.locks group.share.max.share.sessions
+        group.share.partition.max.record.locks group.share.max.share.sessions blumfeld.group.single.partition.delay.ms
     """,
 }
 

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import IO, Any
 
 from testkit.local.cluster import ClusterError, LocalCluster, load, print_ignored_settings
-from testkit.temporary.defaults import TEST_SETTINGS
+from testkit.temporary.defaults import with_defaults
 from tools.local_cluster import DIRECTORY_VARIABLE, TEST_DIRECTORY_PREFIX
 
 #: Timeout for the helper process to kill its nodes and exit.
@@ -109,7 +109,7 @@ def helper_cluster(
         raise ClusterError("a local cluster needs Linux or macOS -> use WSL, or a container and --blumfeld-bootstrap")
     with tempfile.TemporaryFile("w+") as stderr_file:
         owner, directory = os.getpid(), tempfile.mkdtemp(prefix=TEST_DIRECTORY_PREFIX)
-        assignments = [f"{key}={value}" for key, value in {**TEST_SETTINGS, **settings}.items()]
+        assignments = [f"{key}={value}" for key, value in with_defaults(settings).items()]
         arguments = [directory, f"{nodes}:{port or 0}:{registry_port or 0}", *assignments]
         helper = subprocess.Popen(
             [sys.executable, "-P", "-m", f"{__package__}.cluster_process", *arguments],

@@ -1,11 +1,15 @@
 """The settings in which a cluster for tests differs from one of `blumfeld up`. docs/testing.md gives the reasons."""
 
+from collections.abc import Mapping
 from typing import Final
 
+DELAY: Final = "group.initial.rebalance.delay.ms"
+SINGLE_PARTITION_DELAY: Final = "blumfeld.group.single.partition.delay.ms"
+
 TEST_SETTINGS: Final = {
-    # With 0, the first of several members that start together would get all partitions.
-    "group.initial.rebalance.delay.ms": "30",
-    "group.streams.initial.rebalance.delay.ms": "30",
+    # Processes that start together must join in time to share the partitions.
+    DELAY: "1000",
+    SINGLE_PARTITION_DELAY: "30",
     **{
         f"group.{kind}.{bound}heartbeat.interval.ms": "500"
         for kind in ("consumer", "share", "streams")
@@ -15,3 +19,8 @@ TEST_SETTINGS: Final = {
     "transaction.state.log.num.partitions": "3",
     "share.coordinator.state.topic.num.partitions": "3",
 }
+
+
+def with_defaults(settings: Mapping[str, str]) -> dict[str, str]:
+    """A delay that the user sets applies to every group."""
+    return {**TEST_SETTINGS, **({SINGLE_PARTITION_DELAY: "-1"} if DELAY in settings else {}), **settings}

@@ -18,7 +18,7 @@ from cli.records.consume import consume
 from cli.records.produce import produce
 from client.schemas.records.wire import id_prefix, write_path
 from client.schemas.registry import SchemaReference, SchemaText
-from tests.e2e.harness import wait_for
+from tests.e2e.harness import BLUMFELD, wait_for
 
 
 @pytest.fixture(scope="module")
@@ -66,6 +66,16 @@ def test_read_shows_extra_records_and_counts_missing_ones_also_in_an_event_loop(
     assert values(asyncio.run(read())) == [b'{"a": 1}', b"b", None]
     with pytest.raises(ClusterError, match="3 of 4 records"):
         cluster.read("read", 4, timeout_s=2)
+
+
+def test_processes_that_start_together_share_the_first_records(cluster):
+    reader = (*BLUMFELD, "consume", "shared", "--group", "sharing", "--from", "beginning", "--within", "30s", "-n", "1")
+    with cluster.topic("shared", 3):
+        for partition in range(3):
+            cluster.send("shared", *[partition] * 3, partition=partition)
+        command = (*reader, "-X", "group.protocol=classic", "-b", cluster.bootstrap_servers)
+        readers = [subprocess.Popen(command, stdout=subprocess.PIPE) for _ in range(3)]
+        assert sorted(int(each.communicate(timeout=90)[0]) for each in readers) == [0, 1, 2]
 
 
 def test_a_topic_that_nobody_has_created_has_no_records(cluster):

@@ -51,4 +51,4 @@ def test_the_commands_run(tmp_path):
 def test_the_table_of_defaults_has_each_setting_of_a_test_cluster():
     for key, value in TEST_SETTINGS.items():
         name = re.sub(r"group\.\w+(?=.*heartbeat)", "group.TYPE", key)
-        assert re.search(rf"`{name}`.* \| {value} \| \d+ \| {BROKER_KEYS[key].default} \|", PAGE), key
+        assert re.search(rf"`{name}`.* \| {value} \| -?\d+ \| {BROKER_KEYS[key].default} \|", PAGE), key

@@ -42,6 +42,8 @@ class GroupConfig:
     session_timeout_ms_min: int = 6000
     session_timeout_ms_max: int = 1_800_000
     initial_rebalance_delay_ms: int = 3000
+    #: Unless negative, that delay for a group whose members subscribe to a single partition.
+    single_partition_delay_ms: int = -1
     #: The maximum number of members in a group.
     size_max: int = 2**31 - 1
     #: The size limit for the metadata string of a committed offset.

@@ -261,7 +261,7 @@ class Lifecycle:
         match self.state:
             case PreparingRebalance(initial=initial) if initial is not None and initial.joined and initial.remaining_ms:
                 # A member joined during the last wait, so wait again for more.
-                step_ms = min(self._context.config.initial_rebalance_delay_ms, initial.remaining_ms)
+                step_ms = min(self._initial_delay_ms(), initial.remaining_ms)
                 self.state = PreparingRebalance(
                     deadline_ms=now.monotonic_ms + step_ms,
                     initial=InitialDelay(step_ms=step_ms, remaining_ms=max(initial.remaining_ms - initial.step_ms, 0)),
@@ -305,7 +305,7 @@ class Lifecycle:
         timeout_ms = self.members.rebalance_timeout_ms
         match self.state:
             case Empty():
-                delay_ms = self._context.config.initial_rebalance_delay_ms
+                delay_ms = self._initial_delay_ms()
                 initial = InitialDelay(step_ms=delay_ms, remaining_ms=max(timeout_ms - delay_ms, 0))
                 deadline_ms = now.monotonic_ms + delay_ms
                 self._set_state(now, PreparingRebalance(deadline_ms=deadline_ms, initial=initial))
@@ -319,6 +319,14 @@ class Lifecycle:
                 raise AssertionError("the group is dead or already rebalancing")
             case _:
                 assert_never(self.state)
+
+    def _initial_delay_ms(self) -> int:
+        config = self._context.config
+        if config.single_partition_delay_ms >= 0 and self.members and self.protocol_type == CONSUMER_PROTOCOL:
+            topics = map(self._context.image.topic, subscribed_topics(self.members, self.members.vote()) or ())
+            if [topic and len(topic.partitions) for topic in topics] == [1]:
+                return config.single_partition_delay_ms
+        return config.initial_rebalance_delay_ms
 
     def complete_if_all_joined(self, now: Now, effects: Effects) -> None:
         assert isinstance(self.state, PreparingRebalance), "the group must be in the join phase"

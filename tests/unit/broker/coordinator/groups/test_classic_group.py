@@ -1,6 +1,7 @@
 """Scenario tests for classic groups."""
 
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -13,7 +14,7 @@ from broker.coordinator.groups.rebalance_history import LOADED
 from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.codec import decode_versioned, encode_versioned
 from cluster.wire.messages.consumer_protocol import ConsumerProtocolSubscription
-from cluster.wire.messages.groups import LeaveGroupRequest, MemberIdentity
+from cluster.wire.messages.groups import JoinGroupRequestProtocol, LeaveGroupRequest, MemberIdentity
 from cluster.wire.messages.internal_records import GroupMetadataKey, GroupMetadataValue
 from cluster.wire.schema import Request
 from tests.known_faults import KNOWN_FAULT, known_fault
@@ -36,6 +37,7 @@ from tests.unit.broker.coordinator.groups.classic_table import (
     state_of,
     sync,
 )
+from tests.unit.broker.coordinator.groups.consumer_rig import image_of
 from tests.unit.cluster.wire.group_keys import decode_group_key
 
 GROUP = "group"
@@ -172,6 +174,26 @@ def test_the_initial_rebalance_delay_is_extended_while_members_join() -> None:
     assert first.waits()
     client.pass_time(2900)
     assert generation_of(first).generation_id == generation_of(second).generation_id == 1
+
+
+@pytest.mark.parametrize(
+    ("topics", "delay_ms"), [("one", 30), ("two", 1000), ("one other", 1000), ("absent", 1000), ("one absent", 1000)]
+)
+def test_only_a_group_with_a_single_partition_has_the_short_delay(topics, delay_ms):
+    shared = context(initial_rebalance_delay_ms=1000)
+    shared.config = replace(shared.config, single_partition_delay_ms=30)
+    shared.image = image_of({"one": 1, "other": 1, "two": 2})
+    client, request = ShardClient(shared), join(GROUP)
+    subscription = encode_versioned(ConsumerProtocolSubscription(topics=topics.split()), 0)
+    request.protocol_type, request.protocols = (
+        "consumer",
+        [JoinGroupRequestProtocol(name="range", metadata=subscription)],
+    )
+    first = client.send(request, 3)
+    client.pass_time(delay_ms - 1)
+    assert first.waits()
+    client.pass_time(1)
+    assert generation_of(first).generation_id == 1
 
 
 def test_an_initial_rebalance_ends_with_the_rebalance_timeout() -> None:
