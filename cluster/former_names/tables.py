@@ -305,6 +305,7 @@ MOVED: Final = {
     "node.settings": "node.runtime.settings",
     "node.supervisor": "node.runtime.supervisor",
     "node.up": "testkit.local.up",
+    "testkit.verdict.witness": "testkit.verdict.tracked_input",
 }
 
 #: A package that has taken the name of a module -> the current name of that module.
@@ -516,6 +517,9 @@ RENAMED: Final = {
     "client.security.tokens": {
         "GivenToken": "ConfiguredToken",
         "token_in": "parse_token_response",
+    },
+    "testkit.verdict.tracked_input": {
+        "Witness": "TrackedInput",
     },
     "testkit.verdict.traffic": {
         "Life": "ProgramStart",

@@ -1,6 +1,6 @@
-"""Finds witnesses by control runs, which have no faults.
+"""Finds tracked inputs by control runs, which have no faults.
 
-An input is a witness if the judge rejects a run without that input, and accepts a run with it in the same order.
+An input can be tracked if the judge rejects a run without that input, and accepts a run with it in the same order.
 """
 
 from collections.abc import AsyncIterator, Collection, Sequence
@@ -14,12 +14,12 @@ from testkit.verdict.judge import compare, conclude, difference
 from testkit.verdict.outcome import QUIET_S, Outcome, finish
 from testkit.verdict.reference import Reference, without_changing_fields
 from testkit.verdict.stage import Stage
+from testkit.verdict.tracked_input import TrackedInput, Write, in_place, numbered, proposals
 from testkit.verdict.trial import Profile, Trial, new_trial, new_trial_of
-from testkit.verdict.witness import Witness, Write, in_place, numbered, proposals
 
 
 class Controls:
-    """The witnesses of one command, each measured when it is first needed.
+    """The tracked inputs of one command, each measured when it is first needed.
 
     Its methods raise KafkaError, TimeoutError and Undecided.
     """
@@ -29,11 +29,11 @@ class Controls:
         self.reference = reference
         self._stage = stage
         self.profile = profile
-        self._found: list[Witness] = []
-        self._tried: list[Witness] = []
+        self._found: list[TrackedInput] = []
+        self._tried: list[TrackedInput] = []
 
-    async def find_main(self) -> Witness | None:
-        """Return the witness for all scenarios, if there is one."""
+    async def find_main(self) -> TrackedInput | None:
+        """Return the tracked input for all scenarios, if there is one."""
         stage = self._stage
         if stage.plan.drive:
             # The judge requires each accepted id by name, and the reference has shown that a reset removes the ids.
@@ -43,22 +43,22 @@ class Controls:
                 self._found.append(in_place(stage.records, 0)._replace(writes=await _writes_of_next_input(trial)))
             return self._found[0]
         for proposal in self._proposals():
-            if proposal.has_successor and (witness := await self._measure(proposal)):
-                return witness
+            if proposal.has_successor and (tracked := await self._measure(proposal)):
+                return tracked
         proposal = await self._search()
-        # Without a successor, only a missing commit shows that the program has passed over the witness.
+        # Without a successor, only a missing commit shows that the program has passed over the tracked input.
         return await self._measure(proposal) if proposal.has_successor or not self.profile.needs_stop else None
 
-    async def witnesses(self) -> AsyncIterator[Witness]:
-        """Yield the main witness, and then the others."""
+    async def tracked_inputs(self) -> AsyncIterator[TrackedInput]:
+        """Yield the main tracked input, and then the others."""
         for each in list(self._found):
             yield each
         for proposal in self._proposals():
-            if witness := await self._measure(proposal):
-                yield witness
+            if tracked := await self._measure(proposal):
+                yield tracked
 
-    def has_witness_for(self, write: Write) -> bool:
-        """Return whether one of the witnesses that are known so far causes this write."""
+    def has_tracked_input_for(self, write: Write) -> bool:
+        """Return whether one of the tracked inputs that are known so far causes this write."""
         return any(write in each.writes for each in self._found)
 
     async def allow_for_dead_letters(self, trial: Trial, finding: Finding) -> Finding:
@@ -85,11 +85,11 @@ class Controls:
         again = compare(reference, trial.outputs, trial.traffic.read_topics)
         return conclude(again, unfired=trial.unfired) if again.is_whole else finding
 
-    def _proposals(self) -> list[Witness]:
+    def _proposals(self) -> list[TrackedInput]:
         plan = self._stage.plan
         return [] if plan.drive else [*proposals(self._stage.records, self.reference, can_overwrite=plan.can_overwrite)]
 
-    async def _search(self) -> Witness:
+    async def _search(self) -> TrackedInput:
         """Find by bisection how many of the first inputs can be absent unnoticed, and propose the next one."""
         records = self._stage.records
         unnoticed, noticed = 0, len(records)
@@ -102,8 +102,8 @@ class Controls:
     def _passes(self, finding: Finding) -> bool:
         return finding.passes(exactly_once=self._stage.plan.exactly_once)
 
-    async def _measure(self, proposal: Witness) -> Witness | None:
-        """Return the proposal with its writes, if it is new and proves to be a witness."""
+    async def _measure(self, proposal: TrackedInput) -> TrackedInput | None:
+        """Return the proposal with its writes, if it is new and the judge notices its loss."""
         if proposal in self._tried:
             return None
         self._tried.append(proposal)
@@ -141,7 +141,7 @@ class Controls:
                 return Finding(Verdict.UNDECIDED, str(error)), []
             return outcome.finding(self.reference), outcome.outputs
 
-    async def _run_with(self, proposal: Witness, without: Sequence[Output]) -> tuple[Write, ...] | None:
+    async def _run_with(self, proposal: TrackedInput, without: Sequence[Output]) -> tuple[Write, ...] | None:
         """Return the writes of the input, or None if its absence is not what the judge has noticed in `without`."""
         reference = self.reference
         async with new_trial(self._stage, self.profile) as trial:

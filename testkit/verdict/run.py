@@ -42,8 +42,8 @@ from testkit.verdict.reference import Reference, without_changing_fields
 from testkit.verdict.report import REFERENCE, Result, details, plain, summary, verdict_text
 from testkit.verdict.scenarios import SCENARIOS, aims_of, missing_proof, starting_points, used_features
 from testkit.verdict.stage import Stage
+from testkit.verdict.tracked_input import TrackedInput
 from testkit.verdict.trial import Aim, Profile, Trial, new_trial_of
-from testkit.verdict.witness import Witness
 from tools.target import Target
 
 _SETTINGS: Final = {
@@ -118,8 +118,8 @@ async def run_series(stage: Stage, repeat: Callable[[str], str], write: Callable
     for name in (REFERENCE, *plan.scenarios):
         result = await series.run(name)
         results.append(result if name == REFERENCE else replace(result, repeat=repeat(name)))
-        # Without a witness, most further scenarios would be undecided, and slowly so.
-        if series.reference is None or (series.profile.witness is None and result.is_failure):
+        # Without a tracked input, most further scenarios would be undecided, and slowly so.
+        if series.reference is None or (series.profile.tracked is None and result.is_failure):
             break
     for result in results:
         if result.needs_attention and (text := details(result)):
@@ -127,8 +127,8 @@ async def run_series(stage: Stage, repeat: Callable[[str], str], write: Callable
     gaps = untested(plan, series.reference, results, SCENARIOS, series.hit_topics)
     if series.reference is not None:
         gaps += uncompared_topics(plan, series.profile.ignored)
-        if series.profile.witness and not plan.drive:
-            gaps += series.table.untested_at_commit(series.profile.witness)
+        if series.profile.tracked and not plan.drive:
+            gaps += series.table.untested_at_commit(series.profile.tracked)
         gaps += [*untested_at_sinks(plan, series.profile.sinks), *series.table.untested(), *series.gaps]
     lines = [
         *(f"warning: {note}" for note in sorted(series.notes)),
@@ -190,7 +190,7 @@ class _Series:
         take = take_driven_reference if self._stage.plan.drive else take_reference
         reference, self.profile = await take(self._stage)
         controls = Controls(self._stage, self.profile, reference)
-        witness = self.profile.witness = None if reference.is_partial else await controls.find_main()
+        tracked = self.profile.tracked = None if reference.is_partial else await controls.find_main()
         self.controls = controls
         if reference.is_partial:
             reason = (
@@ -201,7 +201,7 @@ class _Series:
                 "partitions, use --check"
             )
             return Result(REFERENCE, Finding(Verdict.UNDECIDED, f"{reason} -> {advice}"))
-        if witness is None:
+        if tracked is None:
             reason = "the output does not show the loss of an input that others follow"
             advice = "give each input a key of its own, or let the output or --check show what each input changes"
             return Result(REFERENCE, Finding(Verdict.UNDECIDED, f"{reason} -> {advice}"))
@@ -214,7 +214,7 @@ class _Series:
         if inputs not in ("", f"{reference.input_count} written"):
             compared.insert(0, f" ({inputs})")
         reason = f"{count(reference.input_count, 'record')} in, {len(reference.records)} out{''.join(compared)}"
-        return Result(REFERENCE, Finding(Verdict.RIGHT, f"{reason}; the witness is {witness.name}"))
+        return Result(REFERENCE, Finding(Verdict.RIGHT, f"{reason}; the tracked input is {tracked.name}"))
 
     async def _try(self, name: str, controls: Controls) -> Result:
         scenario = SCENARIOS[name]
@@ -223,14 +223,14 @@ class _Series:
             return Result(name, Finding(Verdict.SKIPPED, f"needs {scenario.needs}"))
         results, trials = [], []
         for aim in aims_of(scenario, self.profile, stage.plan, controls.reference):
-            for witness in starting_points(scenario, aim, self.profile, stage.plan):
-                result, trial = await self._try_at(name, controls, aim, witness)
+            for tracked in starting_points(scenario, aim, self.profile, stage.plan):
+                result, trial = await self._try_at(name, controls, aim, tracked)
                 if result.is_failure:
                     return result
                 results.append(result)
                 trials.append(trial)
-        if self.profile.witness is None:
-            results.append(Result(name, Finding(Verdict.UNDECIDED, "no loss was seen, but there is no witness")))
+        if self.profile.tracked is None:
+            results.append(Result(name, Finding(Verdict.UNDECIDED, "no loss was seen, but there is no tracked input")))
         elif name in ACTIONS:
             results += await self.table.run_column(name, controls, trials, partial(self._try_at, name, controls))
         elif name == COMMIT_SCENARIO:
@@ -254,16 +254,16 @@ class _Series:
         return finding if again.verdict is Verdict.LOST else conclude(again, unfired=trial.unfired)
 
     async def _try_at(
-        self, name: str, controls: Controls, aim: Aim | None, witness: Witness | None
+        self, name: str, controls: Controls, aim: Aim | None, tracked: TrackedInput | None
     ) -> tuple[Result, Trial]:
         scenario = SCENARIOS[name]
         stage = self._stage
         for _ in range(_ATTEMPTS_MAX):
             reference = controls.reference
             async with new_trial_of(DrivenTrial if stage.plan.drive else Trial, stage, self.profile) as trial:
-                trial.aim = (aim or trial.aim)._replace(witness=witness)
-                if witness:
-                    await trial.advance_to(witness, starts=name != "backlog")
+                trial.aim = (aim or trial.aim)._replace(tracked=tracked)
+                if tracked:
+                    await trial.advance_to(tracked, starts=name != "backlog")
                 if trial.aim.write:
                     await hit_one_write(ACTIONS[name], trial)
                 elif trial.aim.at_commit:
@@ -321,10 +321,10 @@ class _Series:
 
 def _doubt_after_a_stall(trial: Trial, finding: Finding) -> Finding:
     """A program that passes over a last input without a commit gets that input again, so the output shows no loss."""
-    witness = trial.profile.witness
+    tracked = trial.profile.tracked
     is_accepted = finding.passes(exactly_once=trial.stage.plan.exactly_once)
-    if is_accepted and trial.retry_reason and witness and not witness.has_successor:
-        reason = "the program left its input unfinished, and no input follows the witness"
+    if is_accepted and trial.retry_reason and tracked and not tracked.has_successor:
+        reason = "the program left its input unfinished, and no input follows the tracked input"
         return Finding(Verdict.UNDECIDED, f"{reason} -> give each input a key of its own")
     return finding
 

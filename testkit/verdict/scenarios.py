@@ -24,8 +24,8 @@ from testkit.verdict.outcome import Outcome
 from testkit.verdict.plan import Plan
 from testkit.verdict.reference import Reference
 from testkit.verdict.sinks import Step
+from testkit.verdict.tracked_input import TrackedInput
 from testkit.verdict.trial import COMMIT_INTERVAL_S, PATIENCE_S, REACTION_S, Aim, Profile, Trial, send
-from testkit.verdict.witness import Witness
 from tools.test_support.topics import checked
 from tools.test_support.waiting import wait_until
 
@@ -132,8 +132,8 @@ async def _one_write_held(trial: Trial) -> None:
         await _single_topics_held(trial)
         return
     held = _on_writes(trial, "hold", count=1)
-    # Among the last inputs, only the witness is known to have a successor.
-    await feed_until_fired(trial, lambda: _fired(held), "write", 0 if trial.aim.witness else _PART)
+    # Among the last inputs, only the tracked input is known to have a successor.
+    await feed_until_fired(trial, lambda: _fired(held), "write", 0 if trial.aim.tracked else _PART)
     # A few records at a time, so that their outputs reach other brokers and overtake the held write.
     for _ in range(_FEW):
         await trial.feed(_PART / _FEW)
@@ -200,7 +200,7 @@ async def _writes_refused(trial: Trial) -> None:
         trial.add_fault("refuse", "Produce", topic=topic, error=REFUSAL)
     if aim.sinks:
         use = trial.profile.sinks[aim.sinks[0]]
-        # This error precedes the cuts, so that the lasting errors of the other trial begin at the witness.
+        # This error precedes the cuts, so that the lasting errors of the other trial begin at the tracked input.
         if use.can_get_errors and not aim.with_errors and (single := use.single_error(len(trial.stage.records))):
             await _fail_inside_a_batch(trial, single)
         steps = use.errors() if aim.with_errors else use.cuts()
@@ -215,7 +215,7 @@ async def _writes_refused(trial: Trial) -> None:
 async def _fail_inside_a_batch(trial: Trial, step: Step) -> None:
     """Fail one write after others. Its rollback also undoes those, and later successes can hide its error."""
     if len(trial.unfed) == 1:
-        trial.gaps.append(f"{step.name}, as the witness is the last input")
+        trial.gaps.append(f"{step.name}, as the tracked input is the last input")
         return
     wait_s = trial.profile.pause_s + trial.profile.linger_s + PATIENCE_S
     trial.add_sink_fault(step.fault)
@@ -335,11 +335,11 @@ async def _commits_held(trial: Trial) -> None:
     await trial.start()
     api = trial.profile.commit_api
     held = trial.add_fault("hold", api)
-    witness, first, ends = trial.profile.witness, trial.unfed[0], dict(trial.ends)
+    tracked, first, ends = trial.profile.tracked, trial.unfed[0], dict(trial.ends)
     await feed_until_fired(trial, lambda: held.fired, api)
-    if held.fired and witness and first == witness.records[witness.lead_count]:
+    if held.fired and tracked and first == tracked.records[tracked.lead_count]:
         key = TopicPartition(first.topic, first.partition)
-        trial.has_held_commit_of_witness = trial.traffic.offered.get(key, 0) > ends[key]
+        trial.has_held_commit_of_tracked_input = trial.traffic.offered.get(key, 0) > ends[key]
     await crash(trial)
 
 
@@ -631,8 +631,8 @@ def aims_of(scenario: Scenario, profile: Profile, plan: Plan, reference: Referen
     topics = sorted(profile.outputs, key=lambda topic: (sizes[topic], topic))[:_LONE_TOPICS_MAX]
     lone = [Aim(lone_topic=topic, inputs=_inputs_for(topic, routes)) for topic in topics]
     if scenario.inject is _writes_refused:
-        # The table of faults has the topics of the witness.
-        own = {each.kind for each in profile.witness.writes if not each.sink} if profile.witness else ()
+        # The table of faults has the topics of the tracked input.
+        own = {each.kind for each in profile.tracked.writes if not each.sink} if profile.tracked else ()
         others = [each for each in lone if len(lone) > 1 and each.lone_topic not in own]
         return [*dict.fromkeys((*failing, *aims)), *with_letters, *others]
     is_rare = any(each.inputs and 2 * sizes[each.lone_topic] <= reference.input_count for each in lone)
@@ -640,15 +640,15 @@ def aims_of(scenario: Scenario, profile: Profile, plan: Plan, reference: Referen
     return [*aims, *with_letters, *(lone if holds_alone else ())]
 
 
-def starting_points(scenario: Scenario, aim: Aim | None, profile: Profile, plan: Plan) -> list[Witness | None]:
+def starting_points(scenario: Scenario, aim: Aim | None, profile: Profile, plan: Plan) -> list[TrackedInput | None]:
     """Return where the faults for an aim begin, each in a trial of its own. None is the first input."""
-    witness = profile.witness
-    if not (witness and witness.lead_count and plan.can_overwrite) or (aim and aim.lone_topic):
+    tracked = profile.tracked
+    if not (tracked and tracked.lead_count and plan.can_overwrite) or (aim and aim.lone_topic):
         return [None]
     # These faults make a write late, which does harm only at an input that a later one overwrites.
     if scenario.inject in (_one_write_held, _frozen):
-        return [witness, None]
-    return [None if scenario.inject is _ack_lost else witness]
+        return [tracked, None]
+    return [None if scenario.inject is _ack_lost else tracked]
 
 
 def _routes(reference: Reference) -> dict[int, set[str]]:

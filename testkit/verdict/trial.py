@@ -24,8 +24,8 @@ from testkit.verdict.findings import NotStarted, Undecided
 from testkit.verdict.program import Program
 from testkit.verdict.sinks import SinkUse, kind_of
 from testkit.verdict.stage import INTERNAL_TOPIC, POLL_S, RECORDS_MIN, Stage
+from testkit.verdict.tracked_input import TrackedInput, Write
 from testkit.verdict.traffic import ProgramStart, Traffic, commits_nothing
-from testkit.verdict.witness import Witness, Write
 from tools.test_support.topics import checked
 from tools.test_support.waiting import wait_until
 
@@ -60,10 +60,10 @@ class Aim(NamedTuple):
     #: The sink responds with errors, instead of cutting the connection.
     with_errors: bool = False
     #: The input at which the faults begin, if not the first.
-    witness: Witness | None = None
+    tracked: TrackedInput | None = None
     #: The only write to hit, if any.
     write: Write | None = None
-    #: The action of a fault that hits the commit of the witness, and no write.
+    #: The action of a fault that hits the commit of the tracked input, and no write.
     at_commit: str = ""
 
     @property
@@ -74,10 +74,10 @@ class Aim(NamedTuple):
     @property
     def place(self) -> str:
         """Where the fault hits, for the report. It is empty for the output topics."""
-        if self.at_commit and self.witness:
-            return f"only for {self.witness.name}"
+        if self.at_commit and self.tracked:
+            return f"only for {self.tracked.name}"
         if self.write:
-            return f"only {self.write.name}" + (f", for {self.witness.name}" if self.witness else "")
+            return f"only {self.write.name}" + (f", for {self.tracked.name}" if self.tracked else "")
         if self.lone_topic:
             return f"only in {self.lone_topic}"
         letters = f"also in {', '.join(self.dead_letters)}" if self.dead_letters else ""
@@ -110,7 +110,7 @@ class Profile:
     #: The sinks that it uses for its work, by their variables.
     sinks: dict[str, SinkUse] = field(default_factory=dict)
     #: The input whose loss the judge has noticed in a control run. Without one, no scenario passes.
-    witness: Witness | None = None
+    tracked: TrackedInput | None = None
 
     @property
     def commit_api(self) -> str:
@@ -144,11 +144,11 @@ class Trial:
         self.size = len(stage.records)
         #: The writes to sinks and compared topics, each with the action of its fault, or "".
         self.writes: list[tuple[Write, str]] = []
-        #: Whether the fault has fired while only the witness was in work, and whether a write of it then never came.
-        self.has_hit_witness = False
+        #: Whether the fault has fired while only the tracked input was in work, and whether a write of it never came.
+        self.has_hit_tracked_input = False
         self.has_left_out_a_write = False
-        #: Whether a commit that covered the main witness, among other inputs, was held until a crash.
-        self.has_held_commit_of_witness = False
+        #: Whether a commit that covered the main tracked input, among other inputs, was held until a crash.
+        self.has_held_commit_of_tracked_input = False
         #: The writes that were repeated after errors, if one input was alone in work until the faults ended.
         self.retried_writes: set[Write] = set()
         #: The requests up to the end of the faults.
@@ -171,7 +171,7 @@ class Trial:
         self._places: list[tuple[TopicPartition, int]] = []
         #: The position in the user's order of each input, in the order of feeding.
         self._positions: Sequence[int] = range(len(stage.records))
-        #: The number of the inputs before the witness, and their `ends`.
+        #: The number of the inputs before the tracked input, and their `ends`.
         self._lead_count = 0
         self._lead_ends: dict[TopicPartition, int] = {}
         #: The numbers of starts and of fed inputs when the faults ended.
@@ -450,20 +450,20 @@ class Trial:
 
     # Input and faults.
 
-    async def advance_to(self, witness: Witness, *, starts: bool = True) -> None:
-        """Feed the inputs before the witness, and with `starts` let the program finish them."""
-        self.unfed, self._positions = list(witness.records), witness.positions
-        if not witness.lead_count:
+    async def advance_to(self, tracked: TrackedInput, *, starts: bool = True) -> None:
+        """Feed the inputs before the tracked input, and with `starts` let the program finish them."""
+        self.unfed, self._positions = list(tracked.records), tracked.positions
+        if not tracked.lead_count:
             return
         if starts:
             await self.start()
-        await self.feed(witness.lead_count / self.size)
+        await self.feed(tracked.lead_count / self.size)
         if starts:
             await self.await_work()
-        self._lead_count, self._lead_ends = witness.lead_count, dict(self.ends)
+        self._lead_count, self._lead_ends = tracked.lead_count, dict(self.ends)
         self.size = max(len(self.unfed), RECORDS_MIN)
         self.traffic.commits = 0
-        self.traffic.lines[:] = [f"-- {count(witness.lead_count, 'input')} without faults"]
+        self.traffic.lines[:] = [f"-- {count(tracked.lead_count, 'input')} without faults"]
 
     async def await_work(self) -> None:
         """Let the program write and commit what was fed, as far as it does so without further input."""

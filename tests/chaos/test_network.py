@@ -19,8 +19,8 @@ def others_than(node_id: int) -> list[int]:
 
 
 def wait_for_another_leader(lab: Lab, leader: int) -> None:
-    witness = others_than(leader)[0]
-    wait_for(lambda: lab.partitions_seen_by(witness, TOPIC)[0][0] not in (-1, leader) or None, "another leader")
+    bystander = others_than(leader)[0]
+    wait_for(lambda: lab.partitions_seen_by(bystander, TOPIC)[0][0] not in (-1, leader) or None, "another leader")
 
 
 def test_a_leader_without_any_network_is_replaced(tmp_path: Path) -> None:

@@ -46,7 +46,7 @@ def test_no_right_program_is_accused_and_at_most_one_in_ten_is_undecided():
 @pytest.mark.parametrize(
     ("parts", "shown"),
     [
-        ("upsert after-each skips by-stage", "the witness is record 17 of orders"),
+        ("upsert after-each skips by-stage", "the tracked input is record 17 of orders"),
         ("upsert after-each skips-without-commit three-keys", "writes-refused: lost"),
         ("marker-then-work after-each retries by-key", "kill -9 (only POST /bills at API, for record 1 of orders)"),
         ("two-appends between-writes retries by-key", "only POST /bills number 2 at API"),
@@ -66,10 +66,10 @@ def test_a_loss_that_another_write_can_hide_is_found(parts, shown):
     ("handler", "expected"),
     [("retries", PASSED), ("exits", PASSED), ("skips", LOST), ("gives-up", LOST), ("skips-without-commit", UNDECIDED)],
 )
-def test_the_last_input_is_the_witness_for_a_single_row(handler, expected):
+def test_the_last_input_is_the_tracked_input_for_a_single_row(handler, expected):
     code, report = verdict_of(Parts("upsert", "after-each", handler, "one-key"))
     assert code == expected, report
-    assert "the witness is record 24 of orders" in report
+    assert "the tracked input is record 24 of orders" in report
     assert "not tested: a commit of a later input" in report
 
 
@@ -79,15 +79,15 @@ def test_a_row_whose_insert_has_a_dead_letter_is_not_lost():
     assert code == UNDECIDED, report
 
 
-def test_an_input_that_others_follow_is_preferred_as_the_witness():
+def test_an_input_that_others_follow_is_preferred_as_the_tracked_input():
     code, report = verdict_of(Parts("topic", "after-each", "retries", "rare-key-first"))
     assert code == PASSED, report
-    assert "the witness is record 2 of orders" in report
+    assert "the tracked input is record 2 of orders" in report
     assert "a commit of a later input" not in report
 
 
 @pytest.mark.parametrize("output", ["topic", "filter", "upsert"])
-def test_each_kind_of_fault_hits_the_commit_of_the_witness(output):
+def test_each_kind_of_fault_hits_the_commit_of_the_tracked_input(output):
     hits = []
 
     class Observed(Program):
@@ -101,9 +101,9 @@ def test_each_kind_of_fault_hits_the_commit_of_the_witness(output):
     parts = Parts(output, "after-each", "exits", "by-stage")
     code, report = verdict_of(parts, program=Observed, scenarios=("commits-held",))
     assert code == PASSED, report
-    assert "the commit of the witness" not in report
-    witness = f"event-{int(re.search(r'witness is record ([0-9]+)', report)[1]) - 1}"
-    actions = {fault.action for fault, event in hits if fault.fired and event == witness}
+    assert "the commit of the tracked input" not in report
+    tracked = f"event-{int(re.search(r'tracked input is record ([0-9]+)', report)[1]) - 1}"
+    actions = {fault.action for fault, event in hits if fault.fired and event == tracked}
     assert actions == {"hold", "refuse", "lose-response"}
 
 
@@ -143,7 +143,7 @@ class CommitsFullBatches(Program):
 def test_the_faults_that_the_commit_has_missed_are_named(program, scenario):
     code, report = verdict_of(Parts("topic", "after-each", "exits", "one-key"), program=program, scenarios=(scenario,))
     assert code == PASSED, report
-    assert "an error, a lost response at the commit of the witness" in report
+    assert "an error, a lost response at the commit of the tracked input" in report
     assert ("not tested: a crash, an error" in report) == (scenario == "backlog")
 
 
@@ -168,7 +168,7 @@ def test_a_producer_that_remembers_a_denial_hides_no_ignored_error():
     assert code == LOST, report
 
 
-def test_without_a_witness_no_scenario_is_right():
+def test_without_a_tracked_input_no_scenario_is_right():
     events = [each | {"id": "order-0", "status": "paid"} for each in events_in("by-key")]
     code, report = verdict_of(Parts("upsert", "after-each", "skips", ""), events)
     assert code == UNDECIDED, report
@@ -184,10 +184,10 @@ class Filter(Program):
             await self.clients.send("bills", None, b"%x" % (number * 7919))
 
 
-def test_a_witness_is_found_where_no_proposal_is_one():
+def test_a_tracked_input_is_found_where_no_proposal_is_one():
     code, report = verdict_of(Parts("topic", "after-each", "retries", "by-stage"), program=Filter)
     assert code == PASSED, report
-    assert "the witness is record 11 of orders" in report
+    assert "the tracked input is record 11 of orders" in report
 
 
 class Windows(Program):
@@ -237,9 +237,9 @@ class RareWrite(Program):
             await super().write("PUT /orders/{id} refunded", event)
 
 
-def test_a_write_of_no_witness_is_an_empty_row():
+def test_a_write_of_no_tracked_input_is_an_empty_row():
     _, report = verdict_of(Parts("append", "after-each", "exits", "one-for-each-key"), program=RareWrite)
-    assert "not tested: writes-held, writes-refused, ack-lost for PUT /orders at API, as no witness" in report
+    assert "not tested: writes-held, writes-refused, ack-lost for PUT /orders at API, as no tracked input" in report
     assert "for POST /bills at API" not in report
 
 

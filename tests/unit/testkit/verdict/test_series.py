@@ -9,7 +9,7 @@ import pytest
 from testkit.verdict import run
 from testkit.verdict.control import Controls
 from testkit.verdict.judge import Finding, Output, Reference, Verdict, compare, make_reference
-from testkit.verdict.witness import in_place
+from testkit.verdict.tracked_input import in_place
 
 
 @pytest.mark.parametrize(
@@ -27,7 +27,7 @@ def test_a_pass_after_a_stall_is_not_taken_at_once(monkeypatch, has_stalled, ver
     monkeypatch.setattr(run, "finish", finish)
     series = run._Series(MagicMock(records=[], plan=MagicMock(exactly_once=True, drive=None)))
     series.controls = Controls(None, series.profile, Reference([], {}, 0))
-    series.profile.witness = in_place([], 0)
+    series.profile.tracked = in_place([], 0)
     assert asyncio.run(series.run("backlog")).finding.verdict == verdicts[-1]
     assert finish.await_count == len(verdicts)
 
@@ -47,6 +47,6 @@ def test_a_changed_field_is_excused_only_by_a_further_run_without_faults(monkeyp
     monkeypatch.setattr(run, "run_again", run_again)
     series = run._Series(MagicMock(records=[], plan=MagicMock(exactly_once=False, drive=None)))
     series.controls = Controls(None, series.profile, make_reference(bills(1), bills(1), 5))
-    series.profile.witness = in_place([], 0)
+    series.profile.tracked = in_place([], 0)
     assert [asyncio.run(series.run("backlog")).finding.verdict for _ in range(2)] == [verdict] * 2
     assert run_again.await_count == 1

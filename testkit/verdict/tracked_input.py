@@ -1,4 +1,4 @@
-"""Proposes witnesses: the inputs at which faults are aimed. No I/O.
+"""Proposes tracked inputs: the inputs at which faults are aimed. No I/O.
 
 A proposal is a guess, and only saves time. `control.py` measures whether the judge notices the loss of that input.
 """
@@ -38,17 +38,17 @@ class Write(NamedTuple):
         return f"{self.kind}{number} at {self.sink}" if self.sink else f"the write{number} to {self.kind}"
 
 
-class Witness(NamedTuple):
+class TrackedInput(NamedTuple):
     """An input, with the order in which a trial feeds all inputs."""
 
     #: The inputs in that order, and the position of each in the user's order.
     records: tuple[ConsumerRecord, ...]
     positions: tuple[int, ...]
-    #: This many inputs precede the witness, and get no faults.
+    #: This many inputs precede the tracked input, and get no faults.
     lead_count: int
     #: What the program writes while no other input is in work.
     writes: tuple[Write, ...] = ()
-    #: Without the witness, other outputs are there in place of the expected ones, as with a total.
+    #: Without the tracked input, other outputs are there in place of the expected ones, as with a total.
     changes_outputs: bool = False
 
     @property
@@ -58,7 +58,7 @@ class Witness(NamedTuple):
 
     @property
     def has_successor(self) -> bool:
-        """Whether an input follows in the same partition. Only its commit can pass an unfinished witness."""
+        """Whether an input follows in the same partition. Only its commit can pass an unfinished tracked input."""
         own, *later = ((each.topic, each.partition) for each in self.records[self.lead_count :])
         return own in later
 
@@ -73,11 +73,13 @@ def numbered(writes: Sequence[Write]) -> tuple[Write, ...]:
     return tuple(found)
 
 
-def in_place(records: Sequence[ConsumerRecord], position: int) -> Witness:
-    return Witness(tuple(records), tuple(range(len(records))), position)
+def in_place(records: Sequence[ConsumerRecord], position: int) -> TrackedInput:
+    return TrackedInput(tuple(records), tuple(range(len(records))), position)
 
 
-def proposals(records: Sequence[ConsumerRecord], reference: Reference, *, can_overwrite: bool) -> Iterator[Witness]:
+def proposals(
+    records: Sequence[ConsumerRecord], reference: Reference, *, can_overwrite: bool
+) -> Iterator[TrackedInput]:
     """Yield an early input, and then, if outputs can be overwritten, inputs that no later one seems to overwrite."""
     sources = map(reference.tracer.sources, reference.records)
     traced = sorted({position for each in sources if len(each) == 1 for position in each})
@@ -106,8 +108,8 @@ def _last_of_each_key(reference: Reference) -> list[frozenset[int]]:
     return [*dict.fromkeys(frozenset(last[name].values()) for name in names)][:_KEY_FIELDS_MAX]
 
 
-def _moved_to_the_end(records: Sequence[ConsumerRecord], positions: Collection[int]) -> Witness:
-    """Feed these inputs last, beginning with two of one partition: the witness and its successor."""
+def _moved_to_the_end(records: Sequence[ConsumerRecord], positions: Collection[int]) -> TrackedInput:
+    """Feed these inputs last, beginning with two of one partition: the tracked input and its successor."""
     late = sorted(positions)
     partition, size = Counter(records[each].partition for each in late).most_common(1)[0]
     if size == 1:
@@ -117,4 +119,4 @@ def _moved_to_the_end(records: Sequence[ConsumerRecord], positions: Collection[i
     pair = [each for each in late if records[each].partition == partition][:2]
     lead = sorted(set(range(len(records))).difference(late))
     order = (*lead, *pair, *(each for each in late if each not in pair))
-    return Witness(tuple(records[each] for each in order), order, len(lead))
+    return TrackedInput(tuple(records[each] for each in order), order, len(lead))
