@@ -181,7 +181,7 @@ SIM_OPTIONS := $(if $(WORKLOAD),--workload $(WORKLOAD)) $(if $(STORAGE),--storag
 SIM = $(if $(HOURS),--hours $(HOURS) $(SIM_OPTIONS),$(if $(SEED),--verbose \
 	--seed $(SEED) --count $(or $(COUNT),1) $(SIM_OPTIONS),--count $(or $(COUNT),200) --duration $(or $(DURATION),15)))
 
-## simulated clusters under faults; SEED=n replays one, HOURS=h runs until the ledger has h hours, JOBS=n COMPILED=1
+## simulated clusters under faults; SEED=n replays one, HOURS=h runs until long_runs.tsv has h hours, JOBS=n COMPILED=1
 sim: $(VENV)/development $(if $(COMPILED),$(COMPILED_SIM)/ready)
 	@$(if $(COMPILED),cd $(COMPILED_SIM) &&) $(SIMULATE) --jobs $(or $(JOBS),1) $(SIM)
 	@$(if $(HOURS)$(SEED),,$(BIN)/pytest -n $(or $(JOBS),1) tests/sim)

@@ -78,7 +78,7 @@ def create(
     \b
       blumfeld topic create orders
       blumfeld topic create orders -p 12 -r 3 --set retention.ms=1d
-      blumfeld topic create ledger --set flush.messages=1      flush before acknowledging
+      blumfeld topic create payments --set flush.messages=1    flush before acknowledging
       blumfeld topic create users --set cleanup.policy=compact
     """
     from cli.topic import run

@@ -177,14 +177,14 @@ def test_the_offsets_of_a_group_move_only_while_it_has_no_members(lab):
 
 def test_a_transaction_is_listed_while_it_is_open(lab):
     cluster, console = lab
-    cluster.create_topic("ledger")
+    cluster.create_topic("payments")
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": "pay"})
     producer.init_transactions(30)
     producer.begin_transaction()
-    producer.produce("ledger", b"a")
+    producer.produce("payments", b"a")
     producer.flush(30)
     [listed] = console.get("transactions")["transactions"]
-    assert (listed["transactional_id"], listed["partitions"]) == ("pay", ["ledger/0"])
+    assert (listed["transactional_id"], listed["partitions"]) == ("pay", ["payments/0"])
     producer.commit_transaction(30)
     wait_for(lambda: not console.get("transactions")["transactions"] or None, "the end of the transaction")
 

@@ -18,7 +18,7 @@ from multiprocessing.pool import AsyncResult
 from pathlib import Path
 from typing import Final
 
-from tests.sim import coverage, ledger
+from tests.sim import coverage, long_runs
 from tests.sim.lasting.scenario import draw_lasting
 from tests.sim.loop import PROCESS
 from tests.sim.run import Result, run
@@ -100,8 +100,8 @@ def _run_many(options: argparse.Namespace, seeds: Iterator[int]) -> Iterator[Res
 
 
 def _soak(options: argparse.Namespace) -> list[Result]:
-    """Run seeds until the ledger has the requested hours for this code, or a violation is found."""
-    line = ledger.resume(variant=_variant(options))
+    """Run seeds until the table of long runs has the requested hours for this code, or a violation is found."""
+    line = long_runs.resume(variant=_variant(options))
     results: list[Result] = []
     told_s = time.monotonic()
     coming = _run_many(options, count(line.next_seed))
@@ -110,9 +110,9 @@ def _soak(options: argparse.Namespace) -> list[Result]:
         line.add(results[-1])
         if time.monotonic() - told_s >= _PROGRESS_S:
             told_s = time.monotonic()
-            ledger.write(line)
+            long_runs.write(line)
             print(line, flush=True)
-    ledger.write(line)
+    long_runs.write(line)
     print(line)
     return results
 
@@ -159,9 +159,9 @@ def _options(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m tests.sim", description="Simulate clusters under faults.")
     parser.add_argument("--seed", type=int, help="the first seed")
     parser.add_argument("--count", type=int, default=1, help="how many seeds from there on")
-    # The ledger counts only seeds that run with their generated faults.
+    # The table of long runs counts only seeds that run with their generated faults.
     either = parser.add_mutually_exclusive_group()
-    either.add_argument("--hours", type=float, help="simulate until the ledger has so many of this code")
+    either.add_argument("--hours", type=float, help="simulate until the table of long runs has so many of this code")
     parser.add_argument("--duration", type=float, default=40.0, help="simulated seconds with faults, a seed")
     parser.add_argument("--jobs", type=int, default=1, help="processes")
     either.add_argument("--schedule", type=Path, help="a file with faults, in place of those of the seed")
@@ -174,7 +174,7 @@ def _options(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser.add_argument("--no-shrink", dest="shrink", action="store_false", help="leave a failing schedule as it is")
     options = parser.parse_args(arguments)
     if options.storage and options.hours is not None:
-        parser.error("the ledger counts only the standard seeds: use --storage with --count")
+        parser.error("the table of long runs counts only the standard seeds: use --storage with --count")
     if options.lasting and (options.storage or options.differing):
         parser.error("--lasting has seeds of its own: use it without --storage and --differing")
     if options.workload and (options.storage or options.differing or options.lasting):

@@ -1,7 +1,7 @@
 """One member of a simulated group, built on the client library's membership and coordinator lookup.
 
 The member resumes from the committed offsets, increments its positions instead of reading records, and commits them.
-All its requests and responses are reported to the group's ledger.
+All its requests and responses are reported to the group's model.
 """
 
 import asyncio
@@ -30,7 +30,7 @@ from cluster.wire.messages.groups import (
 )
 from cluster.wire.schema import Response
 from tests.sim.coordinators import STALE_ANSWERS, WatchedCoordinator
-from tests.sim.group_ledger import GroupLedger
+from tests.sim.group_model import GroupModel
 from tests.sim.host import SimClock, SimRng
 from tests.sim.loop import Process, Violation
 from tests.sim.scenario import GroupPlan
@@ -87,16 +87,16 @@ class ProtocolObserver:
     def __init__(
         self,
         world: World,
-        ledger: GroupLedger,
+        model: GroupModel,
         name: str,
         owner: str,
         coordinator: WatchedCoordinator,
         on_step: Callable[[str], None],
     ) -> None:
         self._world = world
-        self._ledger = ledger
+        self._model = model
         self._on_step = on_step
-        self.holder = ledger.enter(name, owner)
+        self.holder = model.enter(name, owner)
         self._coordinator = coordinator
         self._request: GroupRequest | None = None
         self._asked_s = 0.0
@@ -111,14 +111,14 @@ class ProtocolObserver:
             return
         self._request, self._asked_s = request, self._world.loop.time()
         if isinstance(request, JoinGroupRequest):
-            self._ledger.on_release(self.holder, kept if request.member_id else ())
+            self._model.on_release(self.holder, kept if request.member_id else ())
         elif isinstance(request, LeaveGroupRequest):
-            self._ledger.on_release(self.holder)
+            self._model.on_release(self.holder)
         elif isinstance(request, ConsumerGroupHeartbeatRequest):
             if request.member_epoch <= 0:
-                self._ledger.on_release(self.holder)
+                self._model.on_release(self.holder)
             elif request.topic_partitions is not None:
-                self._ledger.on_release(self.holder, kept)
+                self._model.on_release(self.holder, kept)
         self._on_step(_STEPS[type(request)])
 
     def on_response(self, response: Response | KafkaError) -> None:
@@ -134,7 +134,7 @@ class ProtocolObserver:
                 self._world.observer.count(f"groups coordinator gone during {step}")
             elif code in _FENCED:
                 self._world.observer.count("groups member fenced")
-                self._ledger.on_release(holder)
+                self._model.on_release(holder)
             return
         if not self._coordinator.was_true:
             # The response is stale: its partitions may have been assigned to others by now.
@@ -146,11 +146,11 @@ class ProtocolObserver:
             case HeartbeatResponse():
                 assert isinstance(request, HeartbeatRequest)
                 if request.generation_id == holder.generation:
-                    self._ledger.on_heartbeat_ok(holder, self._asked_s)
+                    self._model.on_heartbeat_ok(holder, self._asked_s)
                     self._answered(holder.generation)
             case ConsumerGroupHeartbeatResponse() if response.member_epoch > 0:
                 if response.assignment is None:
-                    self._ledger.on_confirmation(holder, self._last_assignment, self._asked_s)
+                    self._model.on_confirmation(holder, self._last_assignment, self._asked_s)
                     holder.generation = response.member_epoch
                 else:
                     self._told(response.member_epoch, self._named(response))
@@ -164,7 +164,7 @@ class ProtocolObserver:
         self._last_assignment = reported
         now_s = self._world.loop.time()
         self._world.loop.note(self.holder.name, generation, sorted(reported))
-        self._ledger.on_assignment(self.holder, generation, reported, self._asked_s, now_s)
+        self._model.on_assignment(self.holder, generation, reported, self._asked_s, now_s)
         self._world.observer.count("groups assignments")
 
     def _answered(self, generation: int) -> None:
@@ -232,7 +232,7 @@ class Member:
         world: World,
         process: Process,
         plan: GroupPlan,
-        ledger: GroupLedger,
+        model: GroupModel,
         seed: int,
         *,
         protocol: str,
@@ -243,7 +243,7 @@ class Member:
         self._world = world
         self._watch = watch
         self._plan = plan
-        self._ledger = ledger
+        self._model = model
         self._on_step = on_step
         self.process = process
         self._rng = SimRng(seed)
@@ -262,7 +262,7 @@ class Member:
         self._cluster = Cluster(config, clock=SimClock(world.loop), rng=self._rng)
         self._coordinator = WatchedCoordinator(self._cluster, plan.group_id, world.observer)
         self._protocol_observer = ProtocolObserver(
-            world, ledger, process.name, instance_id or process.name, self._coordinator, on_step
+            world, model, process.name, instance_id or process.name, self._coordinator, on_step
         )
         settings = MembershipSettings(
             group_id=plan.group_id,
@@ -316,7 +316,7 @@ class Member:
 
     def is_gone(self) -> None:
         """Record that the member's process is about to exit."""
-        self._ledger.exit(self._protocol_observer.holder)
+        self._model.exit(self._protocol_observer.holder)
 
     def _uniform(self, low: float, high: float) -> float:
         return low + (high - low) * self._rng.random()
@@ -368,7 +368,7 @@ class Member:
         positions = {}
         for partition in sorted(partitions):
             committed = found.get(partition, OffsetAndMetadata(-1))
-            if not self._ledger.check_read(
+            if not self._model.check_read(
                 partition, committed.offset, committed.metadata, begun_s, now_s, of_deposed=of_deposed
             ):
                 self._world.observer.count(STALE_ANSWERS)
@@ -393,8 +393,8 @@ class Member:
         if not offsets or identity.generation < 0:
             return
         owner, now_s = self._protocol_observer.holder.owner, self._world.loop.time()
-        commits = self._ledger.begin_commits(dict(sorted(offsets.items())), now_s)
-        floors = {partition: self._ledger.floor(partition, owner) for partition in offsets}
+        commits = self._model.begin_commits(dict(sorted(offsets.items())), now_s)
+        floors = {partition: self._model.floor(partition, owner) for partition in offsets}
         self._on_step("commit")
         count = self._world.observer.count
         try:
@@ -410,10 +410,10 @@ class Member:
         now_s = self._world.loop.time()
         for partition, result in results.items():
             if result is None:
-                self._ledger.on_commit_acknowledged(commits[partition], identity.generation, floors[partition], now_s)
+                self._model.on_commit_acknowledged(commits[partition], identity.generation, floors[partition], now_s)
                 self.committed_s = now_s
             elif result.code in _REFUSED:
-                self._ledger.refused(commits[partition])
+                self._model.refused(commits[partition])
         codes = sorted({result.code for result in results.values() if result is not None})
         self._world.loop.note(self.process.name, "commit", identity.generation, codes)
         for code in codes:

@@ -11,8 +11,8 @@ from cluster.ids import TopicPartition
 from cluster.metadata.topic_names import CONSUMER_OFFSETS
 from tests.sim.fates import MemberFates
 from tests.sim.faults import Injector
-from tests.sim.group_ledger import GroupLedger
 from tests.sim.group_members import REBALANCE_MS, SESSION_MS, Member
+from tests.sim.group_model import GroupModel
 from tests.sim.loop import Process
 from tests.sim.scenario import GroupPlan
 from tests.sim.schedule import Fault
@@ -36,7 +36,7 @@ class GroupLife(MemberFates):
     ) -> None:
         super().__init__(world, plan, seed, watch)
         self._strikes = Strikes(world, plan.strikes, CONSUMER_OFFSETS, plan.group_id, self._random, strike, self._count)
-        self.ledger = GroupLedger(
+        self.model = GroupModel(
             plan.group_id,
             SESSION_MS / 1000,
             REBALANCE_MS / 1000,
@@ -84,7 +84,7 @@ class GroupLife(MemberFates):
             self._world,
             process,
             self.plan,
-            self.ledger,
+            self.model,
             self._random.randrange(1 << 30),
             protocol=self.plan.protocols[slot % len(self.plan.protocols)],
             instance_id=f"{self.plan.group_id}-instance-{slot}" if slot < self.plan.static_members else "",

@@ -17,10 +17,10 @@ _AT_LIMIT = "Offset delivery count exceeded the threshold."
 class DeadLetters:
     """Reads the dead letters of the group of `plan`, and checks each of them. Raises Violation."""
 
-    def __init__(self, observer, plan, ledger):
+    def __init__(self, observer, plan, model):
         self._observer = observer
         self._plan = plan
-        self._ledger = ledger
+        self._model = model
         self._originals = self._committed(plan.topic)
         #: The records that have a dead letter, as pairs of partition and offset.
         self._records = set()
@@ -32,7 +32,7 @@ class DeadLetters:
     def check_complete(self, partition, offsets, given_up):
         """The group is past all of `offsets`, so exactly the `given_up` records among them have a dead letter."""
         written = {offset for source, offset in self._records if source == partition}
-        if missing := sorted(set(self._ledger.never_accepted(partition, offsets)) - written):
+        if missing := sorted(set(self._model.never_accepted(partition, offsets)) - written):
             raise Violation(f"Q5: {missing[:20]} of {partition} were given up without a dead letter")
         if len(written) != given_up:
             raise Violation(f"Q5: {len(written)} records of {partition} have a dead letter, {given_up} were given up")
@@ -47,7 +47,7 @@ class DeadLetters:
         content = (original.key, original.value) if self._plan.copies_dead_letters else (None, None)
         if (letter.key, letter.value) != content:
             raise Violation(f"Q5: the dead letter {headers} has the wrong key or value")
-        counts_by_cause = {_REJECTED: self._ledger.rejected_counts(record), _AT_LIMIT: {SHARE_DELIVERY_LIMIT}}
+        counts_by_cause = {_REJECTED: self._model.rejected_counts(record), _AT_LIMIT: {SHARE_DELIVERY_LIMIT}}
         if int(headers["delivery.count"]) not in counts_by_cause.get(headers["message"], ()):
             raise Violation(f"Q5: the dead letter {headers} has a wrong cause or count; possible are {counts_by_cause}")
         return record

@@ -1,4 +1,4 @@
-"""A share group whose workers use the client library's `ShareConsumer`. `share_ledger` checks their responses."""
+"""A share group whose workers use the client library's `ShareConsumer`. `share_model` checks their responses."""
 
 import asyncio
 import random
@@ -20,7 +20,7 @@ from tests.sim.host import SimClock, SimRng
 from tests.sim.loop import Violation
 from tests.sim.scenario import SHARE_DELIVERY_LIMIT, SHARE_LOCK_MS, FaultKind
 from tests.sim.share_dead_letters import DEAD_LETTER_TOPIC, DeadLetters
-from tests.sim.share_ledger import Session, ShareLedger
+from tests.sim.share_model import Session, ShareModel
 from tests.sim.strikes import Strikes
 from tests.sim.world import bootstrap
 
@@ -41,12 +41,12 @@ def _settings(name):
 
 
 class _WatchedCluster(Cluster):
-    """Reports the requests and responses of share sessions to the ledger."""
+    """Reports the requests and responses of share sessions to the model."""
 
-    def __init__(self, config, world, seed, ledger, on_step):
+    def __init__(self, config, world, seed, model, on_step):
         super().__init__(config, clock=SimClock(world.loop), rng=SimRng(seed))
         self._world = world
-        self._ledger = ledger
+        self._model = model
         self._on_step = on_step
         self._sessions = {}
 
@@ -57,7 +57,7 @@ class _WatchedCluster(Cluster):
         return connection
 
     async def _call(self, node_id, call, request, **options):
-        observer, ledger, sent_s = self._world.observer, self._ledger, self._world.loop.time()
+        observer, model, sent_s = self._world.observer, self._model, self._world.loop.time()
         if request.share_session_epoch == OPEN_EPOCH:
             self._sessions[node_id] = Session(self.config.client_id)
         session = self._sessions.get(node_id) or Session(self.config.client_id)
@@ -68,32 +68,32 @@ class _WatchedCluster(Cluster):
             for key, part in acknowledged.items():
                 for record, _ in self._acknowledgements(key, part):
                     observer.count("share unseen")
-                    ledger.on_unseen(session, record)
+                    model.on_unseen(session, record)
             return await call(request, **options)
         for key, part in acknowledged.items():
             for record, kind in self._acknowledgements(key, part):
-                ledger.on_acknowledging(session, record, kind)
+                model.on_acknowledging(session, record, kind)
         self._on_step("acknowledge" if any(part.acknowledgement_batches for part in acknowledged.values()) else "fetch")
         leaderships = {key: observer.leadership(key) for key in self._partitions()}
         response = await call(request, **options)
         if response.error_code:
             return response
         now_s, is_fetch = self._world.loop.time(), isinstance(request, ShareFetchRequest)
-        ledger.on_response(session, sent_s)
+        model.on_response(session, sent_s)
         for key, part in (
             ((topic.topic_id, part.partition_index), part) for topic in response.responses for part in topic.partitions
         ):
             if key in acknowledged and not (part.acknowledge_error_code if is_fetch else part.error_code):
                 for record, kind in self._acknowledgements(key, acknowledged[key]):
                     observer.count(f"share {kind.name.lower()}")
-                    ledger.on_confirmed(session, record, kind, sent_s, now_s)
+                    model.on_confirmed(session, record, kind, sent_s, now_s)
             for acquired in part.acquired_records if is_fetch else ():
                 partition = self._named(key)
                 before = leaderships.get(partition)
                 is_true = before is not None and before[0] == node_id and before == observer.leadership(partition)
                 observer.count(f"share delivery {acquired.delivery_count}")
                 for offset in range(acquired.first_offset, acquired.last_offset + 1):
-                    ledger.on_delivery(
+                    model.on_delivery(
                         session,
                         (partition, offset),
                         acquired.delivery_count,
@@ -120,7 +120,7 @@ class _WatchedCluster(Cluster):
 class Worker:
     """Accepts most records. It releases or rejects some, works long on some, and forgets some."""
 
-    def __init__(self, world, process, plan, ledger, seed, on_step):
+    def __init__(self, world, process, plan, model, seed, on_step):
         self.process = process
         self._plan = plan
         self._random = random.Random(seed)
@@ -130,7 +130,7 @@ class Worker:
             "max.poll.records": self._random.choice((1, 5, 500)),
             "share.acquire.mode": self._random.choice(("record_limit", "batch_optimized")),
         }
-        cluster = _WatchedCluster(share_consumer_config(settings), world, seed, ledger, on_step)
+        cluster = _WatchedCluster(share_consumer_config(settings), world, seed, model, on_step)
         self._consumer = ShareConsumer(settings, cluster=cluster)
         #: Once this returns True, the worker accepts every record, so that the backlog drains.
         self.is_diligent = lambda: False
@@ -153,7 +153,7 @@ class Worker:
         await self._consumer.close(timeout_ms=3000)
 
     def is_gone(self):
-        """Do nothing: the ledger needs a response to conclude that a session was alive."""
+        """Do nothing: the model needs a response to conclude that a session was alive."""
 
 
 class ShareGroupLife(MemberFates):
@@ -165,7 +165,7 @@ class ShareGroupLife(MemberFates):
         self._new_process = new_process
         self._retry_delay_ms = _RETRY_DELAYS_MS[world.scenario.seed % len(_RETRY_DELAYS_MS)]
         has_jumps = any(fault.kind is FaultKind.CLOCK_JUMP for fault in world.scenario.faults)
-        self._ledger = ShareLedger(
+        self._model = ShareModel(
             _LOCK_S,
             SHARE_DELIVERY_LIMIT,
             self._retry_delay_ms / 1000,
@@ -236,9 +236,9 @@ class ShareGroupLife(MemberFates):
                 raise Violation(f"Q4: no record was accepted or given up in {timeout_s} s: {progress}")
             earlier_starts = starts
         for key in self._partitions:
-            self._ledger.check_complete(key, offsets_of(key), progress[key].given_up)
+            self._model.check_complete(key, offsets_of(key), progress[key].given_up)
         if self.plan.has_dead_letters:
-            dead_letters = DeadLetters(self._world.observer, self.plan, self._ledger)
+            dead_letters = DeadLetters(self._world.observer, self.plan, self._model)
             for key in self._partitions:
                 dead_letters.check_complete(key, offsets_of(key), progress[key].given_up)
 
@@ -263,7 +263,7 @@ class ShareGroupLife(MemberFates):
 
     def _new_member(self, slot, process):
         worker = Worker(
-            self._world, process, self.plan, self._ledger, self._random.randrange(1 << 30), self._strikes.on_step
+            self._world, process, self.plan, self._model, self._random.randrange(1 << 30), self._strikes.on_step
         )
         worker.is_diligent = lambda: self._is_finishing
         return worker

@@ -1,7 +1,7 @@
 """The clients and the operator of topics that remove records: by compaction, retention, DeleteRecords and giving up.
 
 The replication invariants compare logs byte for byte, so they leave out these topics, and the internal ones, which are
-compacted beside them. `stored_ledger.py` judges what readers get. F2: after the faults, every replica becomes whole.
+compacted beside them. `stored_model.py` judges what readers get. F2: after the faults, every replica becomes whole.
 """
 
 import asyncio
@@ -32,7 +32,7 @@ from tests.sim.copiers import committed_records
 from tests.sim.file_faults import exposed_partitions, is_whole, logs_of
 from tests.sim.loop import Violation
 from tests.sim.scenario import TopicPlan
-from tests.sim.stored_ledger import Outcome, StoredLedger
+from tests.sim.stored_model import Outcome, StoredModel
 from tests.sim.tiering import remote_records
 from tests.sim.world import CLIENT_PORT
 
@@ -46,21 +46,21 @@ class StoredTopics:
         self._world = world
         self._workload = workload
         self._observer = world.observer
-        self._ledgers = [StoredLedger(plan) for plan in world.scenario.stored]
+        self._models = [StoredModel(plan) for plan in world.scenario.stored]
         self._clients = []
         self._operators = []
-        if self._ledgers:
+        if self._models:
             self._observer.lossy_topics.update(INTERNAL_TOPICS, (plan.name for plan in world.scenario.stored))
 
     def start(self, injector):
         self.start_clients()
-        self._operators = [self._act(self._give_up, ledger, injector.files) for ledger in self._ledgers]
+        self._operators = [self._act(self._give_up, model, injector.files) for model in self._models]
 
     def start_clients(self):
-        for ledger in self._ledgers:
-            work = [_write, self._read, *[_write_transactions] * ledger.plan.transactional_producers]
-            work += [_delete_records] * ledger.plan.deletes_records
-            self._clients += [self._act(each, ledger) for each in work]
+        for model in self._models:
+            work = [_write, self._read, *[_write_transactions] * model.plan.transactional_producers]
+            work += [_delete_records] * model.plan.deletes_records
+            self._clients += [self._act(each, model) for each in work]
 
     def calm(self):
         for task in self._clients:
@@ -73,13 +73,13 @@ class StoredTopics:
         for task in self._operators:
             task.cancel()
 
-    def _act(self, work, ledger, *arguments):
+    def _act(self, work, model, *arguments):
         client, process = self._workload.client()
-        return self._world.act(work(client, ledger, *arguments), ledger.plan.name, process)
+        return self._world.act(work(client, model, *arguments), model.plan.name, process)
 
     def _check_replicas(self):
         """Judge the records of all replicas, or return why that is not possible yet."""
-        ledgers = {ledger.partition: ledger for ledger in self._ledgers}
+        models = {model.partition: model for model in self._models}
         logs = {name: logs_of(self._world, name) for name in exposed_partitions(self._world)}
         for name, replicas in logs.items():
             for node, log in replicas.items():
@@ -87,18 +87,18 @@ class StoredTopics:
                     return f"{name} is not whole on broker {node}: {log and log.damage()}"
         for name, replicas in logs.items():
             ends = {(log.last_stable_offset(log.high_watermark), log.log_end_offset) for log in replicas.values()}
-            if name in ledgers and len({offset for pair in ends for offset in pair}) > 1:
+            if name in models and len({offset for pair in ends for offset in pair}) > 1:
                 return f"the last stable offsets and ends of {name} are {sorted(ends)}"
             try:
                 found = {node: (log.log_start_offset, _records_in(log)) for node, log in replicas.items()}
             except OSError as error:
                 return f"a replica cannot be read: {error}"
-            if name in ledgers:
+            if name in models:
                 try:
                     found = {node: self._with_remote(name, *each) for node, each in found.items()}
                 except KeyError as error:
                     return f"the store lacks the object {error}"
-                ledgers[name].check_replicas(found)
+                models[name].check_replicas(found)
         return ""
 
     def _with_remote(self, name, local_start_offset, records):
@@ -108,40 +108,40 @@ class StoredTopics:
         local = [record for record in records if record.offset >= remote.start_offset]
         return remote.start_offset, remote_records(self._world.store, remote, local_start_offset) + local
 
-    async def _read(self, client, ledger):
+    async def _read(self, client, model):
         """Read the topic from its start again and again."""
         offset = 0
         while True:
             await asyncio.sleep(client.random.uniform(*_PAUSE_S))
-            start_offset = self._observe_logs(ledger)
+            start_offset = self._observe_logs(model)
             size = client.random.choice((1, 2000, 2000))
             wanted = FetchPartition(partition=0, fetch_offset=offset, partition_max_bytes=size)
-            topics = (FetchTopic(topic=ledger.plan.name, partitions=(wanted,)),)
-            request = FetchRequest(isolation_level=1, topics=topics, max_wait_ms=offset % 2 * ledger.plan.is_tiered)
+            topics = (FetchTopic(topic=model.plan.name, partitions=(wanted,)),)
+            request = FetchRequest(isolation_level=1, topics=topics, max_wait_ms=offset % 2 * model.plan.is_tiered)
             try:
-                found = await _ask_leader(client, ledger, request, lambda each: each.responses[0].partitions[0])
+                found = await _ask_leader(client, model, request, lambda each: each.responses[0].partitions[0])
             except ClientError:
                 offset = start_offset
                 continue
             data = bytes(found.records or b"")
             next_offset = max((header.next_offset for _, header in iterate_batches(data)), default=offset)
             records = list(committed_records(data, found.aborted_transactions or (), offset))
-            ledger.check_start("a leader", found.log_start_offset)
-            ledger.check_read("a leader", records, offset, next_offset)
-            logs = logs_of(self._world, ledger.partition).values()
-            if data and ledger.plan.is_tiered and all(log and offset < log.log_start_offset for log in logs):
+            model.check_start("a leader", found.log_start_offset)
+            model.check_read("a leader", records, offset, next_offset)
+            logs = logs_of(self._world, model.partition).values()
+            if data and model.plan.is_tiered and all(log and offset < log.log_start_offset for log in logs):
                 self._observer.count("reads from the store")
             offset = next_offset if data else found.log_start_offset
 
-    def _observe_logs(self, ledger):
+    def _observe_logs(self, model):
         """Note what the replicas have removed, and return their highest log start offset."""
-        logs = logs_of(self._world, ledger.partition).values()
+        logs = logs_of(self._world, model.partition).values()
         entries = [log and log.listing.catalog.stored.logs.get(log.directory) for log in logs]
         starts = [entry.start_offset if entry else 0 for entry in entries] or [0]
-        if ledger.plan.is_tiered:
-            starts = [self._remote_start(node, ledger.partition) for node in self._world.machines]
-        ledger.deleted_until = max(ledger.deleted_until, min(starts))
-        if max(starts) > ledger.deletable_until:
+        if model.plan.is_tiered:
+            starts = [self._remote_start(node, model.partition) for node in self._world.machines]
+        model.deleted_until = max(model.deleted_until, min(starts))
+        if max(starts) > model.deletable_until:
             self._observer.count("reads after retention")
         if any(entry and entry.purge.offset for entry in entries):
             self._observer.count("reads after a purge")
@@ -152,22 +152,22 @@ class StoredTopics:
         topic = broker and broker.server.image.topic(name.topic)
         return remote.start_offset if topic and (remote := topic.partitions[0].remote) else 0
 
-    async def _give_up(self, client, ledger, files):
+    async def _give_up(self, client, model, files):
         """Give up what a broker reports as lost or advises to force, but only after a fault that has left no copy."""
         while True:
             await asyncio.sleep(client.random.uniform(0.2, 1.5))
             lost = [
                 (node, each)
                 for node, broker in self._observer.brokers.items()
-                if broker.server._maintenance is not None and ledger.partition in files.without_copy
+                if broker.server._maintenance is not None and model.partition in files.without_copy
                 for each in broker.server._maintenance.repair.damaged_ranges()
-                if each.partition == ledger.partition
+                if each.partition == model.partition
                 and (each.is_lost or _advises_force(broker.server._maintenance.repair, each))
             ]
             if lost:
                 node, (_, first, end, _) = client.random.choice(lost)
-                ledger.given_up.add(range(first, end))
-                request = _deletion(ledger, DAMAGED_RECORDS, first_damaged_offset=first, last_damaged_offset=end - 1)
+                model.given_up.add(range(first, end))
+                request = _deletion(model, DAMAGED_RECORDS, first_damaged_offset=first, last_damaged_offset=end - 1)
                 with suppress(ClientError):
                     connection = await client.connection(Endpoint(f"node-{node}", CLIENT_PORT))
                     _checked((await connection.call(request)).topics[0].partitions[0])
@@ -220,17 +220,17 @@ def _changes(client):
         yield keys[slot], b"%060d" % number
 
 
-async def _write(client, ledger):
-    await _create(client, ledger.plan)
+async def _write(client, model):
+    await _create(client, model.plan)
     changes = _changes(client)
     while True:
         outcome = Outcome(is_transaction=False, may_be_committed=True)
         with suppress(ClientError):
-            await _produce(client, ledger, changes, outcome)
+            await _produce(client, model, changes, outcome)
             outcome.is_committed = True
 
 
-async def _write_transactions(client, ledger):
+async def _write_transactions(client, model):
     changes, earlier = _changes(client), []
     while True:
         await asyncio.sleep(client.random.uniform(*_PAUSE_S))
@@ -244,7 +244,7 @@ async def _write_transactions(client, ledger):
                 producer = {"producer_id": response.producer_id, "producer_epoch": response.producer_epoch}
                 outcome, sequence = Outcome(is_transaction=True), 0
                 for _ in range(client.random.choice((1, 2, 4))):
-                    writes = await _produce(client, ledger, changes, outcome, base_sequence=sequence, **producer)
+                    writes = await _produce(client, model, changes, outcome, base_sequence=sequence, **producer)
                     sequence += len(writes)
                     while earlier:
                         earlier.pop().end_offset = writes[0].offset
@@ -256,44 +256,44 @@ async def _write_transactions(client, ledger):
                 client.world.observer.count("stored transactions")
 
 
-async def _produce(client, ledger, changes, outcome, **producer):
+async def _produce(client, model, changes, outcome, **producer):
     await asyncio.sleep(client.random.uniform(*_PAUSE_S))
-    writes = [ledger.begin(*next(changes), outcome) for _ in range(client.random.randint(1, 3))]
+    writes = [model.begin(*next(changes), outcome) for _ in range(client.random.randint(1, 3))]
     records = [NewRecord(each.key, each.value, client.clock.wall_ms()) for each in writes]
     data = PartitionProduceData(index=0, records=build_batch(records, transactional=bool(producer), **producer))
     request = ProduceRequest(
         transactional_id=client.name if producer else None,
         acks=-1,
         timeout_ms=1000,
-        topic_data=(TopicProduceData(name=ledger.plan.name, partition_data=(data,)),),
+        topic_data=(TopicProduceData(name=model.plan.name, partition_data=(data,)),),
     )
-    result = await _ask_leader(client, ledger, request, lambda each: each.responses[0].partition_responses[0])
+    result = await _ask_leader(client, model, request, lambda each: each.responses[0].partition_responses[0])
     for offset, written in enumerate(writes, result.base_offset):
-        ledger.place("an acknowledgement", written, offset)
+        model.place("an acknowledgement", written, offset)
     return writes
 
 
-async def _delete_records(client, ledger):
+async def _delete_records(client, model):
     while True:
         await asyncio.sleep(client.random.uniform(1.0, 6.0))
-        offset = int((max(ledger.at, default=-1) + 1) * min(client.random.uniform(0.1, 1.1), 1))
-        ledger.deletable_until = max(ledger.deletable_until, offset)
+        offset = int((max(model.at, default=-1) + 1) * min(client.random.uniform(0.1, 1.1), 1))
+        model.deletable_until = max(model.deletable_until, offset)
         with suppress(ClientError):
-            await _ask_leader(client, ledger, _deletion(ledger, offset), lambda each: each.topics[0].partitions[0])
+            await _ask_leader(client, model, _deletion(model, offset), lambda each: each.topics[0].partitions[0])
             client.world.observer.count("records deleted")
 
 
-def _deletion(ledger, offset, **damaged):
+def _deletion(model, offset, **damaged):
     partitions = (DeleteRecordsPartition(partition_index=0, offset=offset, **damaged),)
-    return DeleteRecordsRequest(topics=(DeleteRecordsTopic(name=ledger.plan.name, partitions=partitions),))
+    return DeleteRecordsRequest(topics=(DeleteRecordsTopic(name=model.plan.name, partitions=partitions),))
 
 
-async def _ask_leader(client, ledger, request, partition_of):
+async def _ask_leader(client, model, request, partition_of):
     try:
-        connection, _ = await client.leader(ledger.partition)
+        connection, _ = await client.leader(model.partition)
         return _checked(partition_of(await connection.call(request, version_max=NAMES_ONLY)))
     except ClientError:
-        client.forget_leader(ledger.partition)
+        client.forget_leader(model.partition)
         raise
 
 

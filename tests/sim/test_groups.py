@@ -5,7 +5,7 @@ from contextlib import nullcontext
 import pytest
 
 from cluster.ids import TopicPartition
-from tests.sim.group_ledger import GroupLedger
+from tests.sim.group_model import GroupModel
 from tests.sim.loop import Violation
 from tests.sim.run import run
 from tests.sim.scenario import draw_with_groups
@@ -27,100 +27,100 @@ def test_a_seed_with_groups_runs_the_same_way_twice() -> None:
     assert (first.trace, first.steps, first.messages) == (second.trace, second.steps, second.messages)
 
 
-# The ledger detects violations.
+# The model detects violations.
 
 
-def _ledger(*, classic: bool = True) -> GroupLedger:
-    return GroupLedger("billing", 4.0, 5.0, classic=classic)
+def _model(*, classic: bool = True) -> GroupModel:
+    return GroupModel("billing", 4.0, 5.0, classic=classic)
 
 
 def test_two_owners_in_one_generation_are_noticed() -> None:
-    ledger = _ledger()
-    one, two = ledger.enter("one", "one"), ledger.enter("two", "two")
-    ledger.on_assignment(one, 3, [P0], 1.0, 1.1)
-    ledger.on_release(one)
+    model = _model()
+    one, two = model.enter("one", "one"), model.enter("two", "two")
+    model.on_assignment(one, 3, [P0], 1.0, 1.1)
+    model.on_release(one)
     with pytest.raises(Violation, match="of generation 3 to one and two"):
-        ledger.on_assignment(two, 3, [P0], 20.0, 20.1)
+        model.on_assignment(two, 3, [P0], 20.0, 20.1)
 
 
 def test_a_partition_that_is_taken_from_a_living_owner_is_noticed() -> None:
-    ledger = _ledger()
-    one, two = ledger.enter("one", "one"), ledger.enter("two", "two")
-    ledger.on_assignment(one, 3, [P0], 1.0, 1.1)
+    model = _model()
+    one, two = model.enter("one", "one"), model.enter("two", "two")
+    model.on_assignment(one, 3, [P0], 1.0, 1.1)
     with pytest.raises(Violation, match="while one holds it"):
-        ledger.on_assignment(two, 4, [P0], 2.0, 2.1)
+        model.on_assignment(two, 4, [P0], 2.0, 2.1)
 
 
 @pytest.mark.parametrize("releases", [True, False])
 def test_a_partition_may_move_after_its_owner_released_it_or_expired(releases: bool) -> None:
-    ledger = _ledger()
-    one, two = ledger.enter("one", "one"), ledger.enter("two", "two")
-    ledger.on_assignment(one, 3, [P0], 1.0, 1.1)
+    model = _model()
+    one, two = model.enter("one", "one"), model.enter("two", "two")
+    model.on_assignment(one, 3, [P0], 1.0, 1.1)
     if releases:
-        ledger.on_release(one)
-    ledger.on_assignment(two, 4, [P0], 2.0 if releases else 5.0, 2.1 if releases else 5.1)
+        model.on_release(one)
+    model.on_assignment(two, 4, [P0], 2.0 if releases else 5.0, 2.1 if releases else 5.1)
     assert two.held == {P0: 2.0 if releases else 5.0}
 
 
 @pytest.mark.parametrize("asked_s", [4.9, 5.1])
 def test_a_successful_heartbeat_proves_nothing_for_a_member_that_may_have_expired(asked_s: float) -> None:
     """A coordinator accepts every heartbeat while it loads its groups (seed 57, 15 s)."""
-    ledger = _ledger()
-    one, two = ledger.enter("one", "one"), ledger.enter("two", "two")
-    ledger.on_assignment(one, 3, [P0], 1.0, 1.1)
-    ledger.on_heartbeat_ok(one, asked_s)
+    model = _model()
+    one, two = model.enter("one", "one"), model.enter("two", "two")
+    model.on_assignment(one, 3, [P0], 1.0, 1.1)
+    model.on_heartbeat_ok(one, asked_s)
     with pytest.raises(Violation, match="while one holds it") if asked_s < 5.0 else nullcontext():
-        ledger.on_assignment(two, 4, [P0], 5.2, 5.3)
+        model.on_assignment(two, 4, [P0], 5.2, 5.3)
 
 
 def test_a_restarted_static_member_replaces_its_previous_incarnation() -> None:
-    ledger = _ledger()
-    ledger.on_assignment(ledger.enter("one", "instance"), 3, [P0], 1.0, 1.1)
-    again = ledger.enter("two", "instance")
-    ledger.on_assignment(again, 3, [P0], 2.0, 2.1)
+    model = _model()
+    model.on_assignment(model.enter("one", "instance"), 3, [P0], 1.0, 1.1)
+    again = model.enter("two", "instance")
+    model.on_assignment(again, 3, [P0], 2.0, 2.1)
     assert again.held == {P0: 2.0}
 
 
 def test_a_commit_of_an_earlier_generation_is_noticed() -> None:
-    ledger = _ledger()
-    one = ledger.enter("one", "one")
-    ledger.on_assignment(one, 4, [P0], 1.0, 1.1)
-    commit = ledger.begin_commits({P0: 7}, 2.0)[P0]
+    model = _model()
+    one = model.enter("one", "one")
+    model.on_assignment(one, 4, [P0], 1.0, 1.1)
+    commit = model.begin_commits({P0: 7}, 2.0)[P0]
     with pytest.raises(Violation, match="of generation 3"):
-        ledger.on_commit_acknowledged(commit, 3, ledger.floor(P0, "one"), 2.1)
+        model.on_commit_acknowledged(commit, 3, model.floor(P0, "one"), 2.1)
 
 
 def test_an_acknowledged_commit_must_be_read_until_it_is_superseded() -> None:
-    ledger = _ledger()
-    first = ledger.begin_commits({P0: 7}, 1.0)[P0]
-    ledger.on_commit_acknowledged(first, 1, -1, 1.1)
-    ledger.check_read(P0, 7, first.token, 2.0, 2.1)
+    model = _model()
+    first = model.begin_commits({P0: 7}, 1.0)[P0]
+    model.on_commit_acknowledged(first, 1, -1, 1.1)
+    model.check_read(P0, 7, first.token, 2.0, 2.1)
     with pytest.raises(Violation, match="reads offset -1"):
-        ledger.check_read(P0, -1, "", 2.0, 2.1)
-    second = ledger.begin_commits({P0: 9}, 3.0)[P0]
-    ledger.check_read(P0, 7, first.token, 3.1, 3.2)
-    ledger.check_read(P0, 9, second.token, 3.1, 3.2)
-    ledger.on_commit_acknowledged(second, 1, -1, 3.5)
+        model.check_read(P0, -1, "", 2.0, 2.1)
+    second = model.begin_commits({P0: 9}, 3.0)[P0]
+    model.check_read(P0, 7, first.token, 3.1, 3.2)
+    model.check_read(P0, 9, second.token, 3.1, 3.2)
+    model.on_commit_acknowledged(second, 1, -1, 3.5)
     with pytest.raises(Violation, match="reads offset 7"):
-        ledger.check_read(P0, 7, first.token, 4.0, 4.1)
+        model.check_read(P0, 7, first.token, 4.0, 4.1)
 
 
 def test_a_deposed_coordinator_may_return_a_superseded_commit_but_no_unknown_one() -> None:
-    ledger = _ledger()
-    first = ledger.begin_commits({P0: 7}, 1.0)[P0]
-    ledger.on_commit_acknowledged(first, 1, -1, 1.1)
-    second = ledger.begin_commits({P0: 9}, 3.0)[P0]
-    ledger.on_commit_acknowledged(second, 1, -1, 3.5)
-    assert ledger.check_read(P0, 9, second.token, 4.0, 4.1, of_deposed=True)
-    assert not ledger.check_read(P0, 7, first.token, 4.0, 4.1, of_deposed=True)
-    assert not ledger.check_read(P0, -1, "", 4.0, 4.1, of_deposed=True)
+    model = _model()
+    first = model.begin_commits({P0: 7}, 1.0)[P0]
+    model.on_commit_acknowledged(first, 1, -1, 1.1)
+    second = model.begin_commits({P0: 9}, 3.0)[P0]
+    model.on_commit_acknowledged(second, 1, -1, 3.5)
+    assert model.check_read(P0, 9, second.token, 4.0, 4.1, of_deposed=True)
+    assert not model.check_read(P0, 7, first.token, 4.0, 4.1, of_deposed=True)
+    assert not model.check_read(P0, -1, "", 4.0, 4.1, of_deposed=True)
     with pytest.raises(Violation, match="reads offset 8"):
-        ledger.check_read(P0, 8, first.token, 4.0, 4.1, of_deposed=True)
+        model.check_read(P0, 8, first.token, 4.0, 4.1, of_deposed=True)
 
 
 def test_a_refused_commit_is_never_read() -> None:
-    ledger = _ledger()
-    refused = ledger.begin_commits({P0: 7}, 1.0)[P0]
-    ledger.refused(refused)
+    model = _model()
+    refused = model.begin_commits({P0: 7}, 1.0)[P0]
+    model.refused(refused)
     with pytest.raises(Violation, match="reads offset 7"):
-        ledger.check_read(P0, 7, refused.token, 2.0, 2.1)
+        model.check_read(P0, 7, refused.token, 2.0, 2.1)

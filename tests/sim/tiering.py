@@ -7,7 +7,7 @@
 At times an empty store takes the place of the right one, or the store is emptied until its objects are put back. Two
 random moments are restored after the run, which `stored_job.py` judges.
 
-`stored_ledger.py` judges the records, those that readers get and those that this file reads from the objects.
+`stored_model.py` judges the records, those that readers get and those that this file reads from the objects.
 """
 
 import asyncio

@@ -31,7 +31,7 @@ def test_a_codec_has_its_own_level() -> None:
 
 def test_the_internal_topics_are_flushed_only_while_another_topic_is() -> None:
     configs = TopicConfigs(BrokerProperties.of({}), 1)
-    for value, expected in (("2", set()), ("1", {"ledger", *INTERNAL_TOPICS}), ("1000", set())):
-        image = MetadataImage(configs={(ResourceType.TOPIC, "ledger"): {"flush.messages": value}})
-        topics = ("ledger", "clicks", *INTERNAL_TOPICS)
+    for value, expected in (("2", set()), ("1", {"payments", *INTERNAL_TOPICS}), ("1000", set())):
+        image = MetadataImage(configs={(ResourceType.TOPIC, "payments"): {"flush.messages": value}})
+        topics = ("payments", "clicks", *INTERNAL_TOPICS)
         assert {each for each in topics if configs.replication_config(image, each).group_commit} == expected

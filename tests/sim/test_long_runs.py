@@ -1,4 +1,4 @@
-"""The ledger of long runs: the content of a line, and when it is extended."""
+"""The table of long runs: the content of a line, and when it is extended."""
 
 import subprocess
 from dataclasses import replace
@@ -6,17 +6,17 @@ from pathlib import Path
 
 import pytest
 
-from tests.sim import ledger
+from tests.sim import long_runs
 from tests.sim.run import Result
 
 _RESULT = Result(1, None, 0, 0, 7200.0, 1.0, 0, 50, 60, {"fault cut": 3, "recoveries": 1})
 
 
 def _run(path: Path, commit: str, count: int, violation: str | None = None) -> None:
-    line = ledger.resume(path, commit)
+    line = long_runs.resume(path, commit)
     for _ in range(count):
         line.add(replace(_RESULT, seed=line.next_seed, violation=violation))
-        ledger.write(line, path)
+        long_runs.write(line, path)
 
 
 def _rows(path: Path) -> list[list[str]]:
@@ -24,7 +24,7 @@ def _rows(path: Path) -> list[list[str]]:
 
 
 def test_a_line_grows_until_the_code_changes(tmp_path: Path) -> None:
-    path = tmp_path / "ledger.tsv"
+    path = tmp_path / "long_runs.tsv"
     _run(path, "abc", 1)
     _run(path, "abc", 2)
     _run(path, "def", 1)
@@ -45,7 +45,7 @@ def test_a_line_grows_until_the_code_changes(tmp_path: Path) -> None:
 
 
 def test_a_line_is_not_extended_after_a_violation_or_for_uncommitted_code(tmp_path: Path) -> None:
-    path = tmp_path / "ledger.tsv"
+    path = tmp_path / "long_runs.tsv"
     _run(path, "abc", 1, violation="S1: lost")
     _run(path, "abc", 1)
     _run(path, "abc+", 1)
@@ -59,16 +59,16 @@ def test_a_line_is_not_extended_after_a_violation_or_for_uncommitted_code(tmp_pa
 
 
 def test_seeds_with_lasting_faults_have_a_sequence_of_their_own(tmp_path: Path) -> None:
-    path = tmp_path / "ledger.tsv"
-    for variant in ("", ledger.LASTING, "DIFFERING=1", ledger.LASTING):
-        line = ledger.resume(path, "abc", variant)
+    path = tmp_path / "long_runs.tsv"
+    for variant in ("", long_runs.LASTING, "DIFFERING=1", long_runs.LASTING):
+        line = long_runs.resume(path, "abc", variant)
         line.add(replace(_RESULT, seed=line.next_seed))
-        ledger.write(line, path)
+        long_runs.write(line, path)
     assert [seeds for _, seeds, *_ in _rows(path)[1:]] == ["1-1", "2-2", "100001-100002"]
 
 
 def test_the_fix_of_a_violation_is_kept_by_later_runs(tmp_path: Path) -> None:
-    path = tmp_path / "ledger.tsv"
+    path = tmp_path / "long_runs.tsv"
     _run(path, "abc", 1, violation="S1: lost")
     path.write_text(path.read_text().replace("\t-\t-\n", "\tdef\tcheck\n"))
     _run(path, "def", 1)
@@ -76,15 +76,15 @@ def test_the_fix_of_a_violation_is_kept_by_later_runs(tmp_path: Path) -> None:
 
 
 def test_each_fix_says_whether_it_changed_the_product_or_the_check() -> None:
-    for *_, fix, changed in _rows(ledger.PATH)[1:]:
+    for *_, fix, changed in _rows(long_runs.PATH)[1:]:
         assert changed in (("-",) if fix == "-" else ("product", "check")), fix
 
 
 def test_a_line_names_a_commit_that_has_the_same_code(tmp_path: Path) -> None:
-    commit = ledger.resume(tmp_path / "ledger.tsv").commit.rstrip("+")
+    commit = long_runs.resume(tmp_path / "long_runs.tsv").commit.rstrip("+")
     if commit == "unknown":
         pytest.skip("this is no repository")
     code = (":/broker", ":/client", ":/cluster", ":/controller", ":/tools", ":/tests/sim")
-    not_run = [f":(top,exclude){path}" for path in ("tools/console", "tests/sim/test_*", "tests/sim/ledger.tsv")]
+    not_run = [f":(top,exclude){path}" for path in ("tools/console", "tests/sim/test_*", "tests/sim/long_runs.tsv")]
     command = ["git", "diff", "--name-only", commit, "HEAD", "--", *code, *not_run]
     assert subprocess.run(command, cwd=Path(__file__).parent, capture_output=True, text=True, check=True).stdout == ""

@@ -35,7 +35,7 @@ class Written:
     offset: int | None = None
 
 
-class StoredLedger:
+class StoredModel:
     """No pair of a key and a value is written twice."""
 
     def __init__(self, plan):

@@ -4,7 +4,7 @@
 - An offset fetch returns the last acknowledged commit, or one with an unknown outcome that was not superseded.
 - A commit is rejected once another member has received a later generation.
 
-The ledger sees only responses, never a coordinator's state.
+The model sees only responses, never a coordinator's state.
 """
 
 from collections.abc import Collection, Mapping
@@ -47,7 +47,7 @@ class Commit:
     ended_s: float = _FOR_EVER
 
 
-class GroupLedger:
+class GroupModel:
     """`session_s` and `rebalance_s` are the members' timeouts, before which no member may be removed."""
 
     def __init__(

@@ -1,4 +1,4 @@
-"""The ledger of long runs: how long each version of the code was simulated, and the result.
+"""The table of long runs: how long each version of the code was simulated, and the result.
 
 A line is extended until the code changes. An interrupted run resumes with the next seed, unless it found a violation.
 """
@@ -11,10 +11,10 @@ from typing import Final, Self
 
 from tests.sim.run import Result
 
-PATH: Final = Path(__file__).resolve().with_name("ledger.tsv")
+PATH: Final = Path(__file__).resolve().with_name("long_runs.tsv")
 _HEADER: Final = "date\tcommit\tseeds\tsimulated hours\tfaults\tacknowledged writes\tviolations\tfixed in\tfix changed"
 _ROOT: Final = PATH.parents[2]
-#: What no seed runs: the console, the simulator's own tests, and the ledger.
+#: What no seed runs: the console, the simulator's own tests, and the table of long runs.
 _NOT_RUN: Final = ("tools/console", "tests/sim/test_*", PATH.relative_to(_ROOT))
 #: The simulated code and the simulator, as Git pathspecs.
 _CODE: Final = ("broker", "client", "cluster", "controller", "tools", "tests/sim", *(f":!{path}" for path in _NOT_RUN))

@@ -36,7 +36,7 @@ class Hold:
     until_s: float
 
 
-class ShareLedger:
+class ShareModel:
     """The methods raise Violation. A record is a pair of partition and offset."""
 
     def __init__(
