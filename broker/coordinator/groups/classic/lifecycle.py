@@ -21,6 +21,7 @@ from broker.coordinator.groups.classic.records import (
     members_to_values,
     subscribed_topics,
     values_to_members,
+    with_current_static_ids,
 )
 from broker.coordinator.groups.classic.states import (
     CompletingRebalance,
@@ -74,11 +75,15 @@ class Lifecycle:
         self._has_restarted_leader = False
         #: Whether the leader is known to watch the subscribed topics for new partitions.
         self._is_watched = False
-        #: Whether the log has a record of the group.
-        self.in_log = False
+        #: The group's last record in the log.
+        self._stored: GroupMetadataValue | None = None
         self.history: Final = RebalanceHistory()
 
     # State.
+
+    @property
+    def in_log(self) -> bool:
+        return self._stored is not None
 
     @property
     def next_deadline_ms(self) -> int | None:
@@ -121,7 +126,7 @@ class Lifecycle:
         self.protocol_type = value.protocol_type
         self.protocol_name = value.protocol
         self._metadata_hash = value.metadata_hash
-        self.in_log = True
+        self._stored = value
         self.update_subscribed_topics()
 
     def on_loaded(self, now: Now) -> Effects:
@@ -353,6 +358,7 @@ class Lifecycle:
             return
         self.protocol_name = self.members.vote()
         self._update_topics_of_leader()
+        self._write_static_ids(effects)
         missing = {member.member_id for member in self.members}
         self._set_state(now, CompletingRebalance(deadline_ms=now.monotonic_ms + timeout_ms, missing=missing))
         for member in self.members:
@@ -374,7 +380,8 @@ class Lifecycle:
         """Apply the leader's assignment. Members that it omits get an empty one."""
         assert isinstance(self.state, CompletingRebalance), "the group must be in the sync phase"
         assignments = {item.member_id: item.assignment for item in request.assignments}
-        record = group_record(self._group_id, self._value(now.wall_ms, assignments))
+        value = self._value(now.wall_ms, assignments)
+        record = group_record(self._group_id, value)
         size_max = self._context.config.batch_bytes_max
         if size_bytes((record,)) > size_max:
             self._respond_to_syncs(now, ErrorCode.UNKNOWN_SERVER_ERROR, effects)
@@ -384,7 +391,7 @@ class Lifecycle:
         for member in self.members:
             member.assignment = assignments.get(member.member_id, b"")
         self._set_state(now, Stable(deadline_ms=self.state.deadline_ms, missing=self.state.missing))
-        self.in_log = True
+        self._stored = value
         effects.records.append(record)
         self._respond_to_syncs(now, ErrorCode.NONE, effects)
 
@@ -450,18 +457,32 @@ class Lifecycle:
         """Write the current state of the group to the log."""
         if self.state_since_ms < 0:
             self.state_since_ms = now.wall_ms
-        effects.records.append(group_record(self._group_id, self._value(self.state_since_ms)))
-        self.in_log = True
+        self._store(self._value(self.state_since_ms), effects)
 
     def write_creation(self, now: Now, effects: Effects) -> None:
         """Write a record for a new group that has no members yet."""
-        effects.records.append(group_record(self._group_id, GroupMetadataValue(current_state_timestamp=now.wall_ms)))
-        self.in_log = True
+        self._store(GroupMetadataValue(current_state_timestamp=now.wall_ms), effects)
+
+    def _write_static_ids(self, effects: Effects) -> None:
+        """Write the last stored generation again, with the new ids that static members are about to learn.
+
+        The next coordinator would otherwise fence those ids, if it took over before the leader has assigned.
+        """
+        if self._stored is not None and self.members.has_static:
+            value = with_current_static_ids(self._stored, self.members)
+            if value is not None and self._fits(value):
+                self._store(value, effects)
+
+    def _store(self, value: GroupMetadataValue, effects: Effects) -> None:
+        effects.records.append(group_record(self._group_id, value))
+        self._stored = value
 
     def fits_in_batch(self) -> bool:
         """Return whether the group's record fits in one batch."""
-        record = group_record(self._group_id, self._value(self.state_since_ms))
-        return size_bytes((record,)) <= self._context.config.batch_bytes_max
+        return self._fits(self._value(self.state_since_ms))
+
+    def _fits(self, value: GroupMetadataValue) -> bool:
+        return size_bytes((group_record(self._group_id, value),)) <= self._context.config.batch_bytes_max
 
     def _value(self, since_ms: int, assignments: dict[str, bytes] | None = None) -> GroupMetadataValue:
         return GroupMetadataValue(

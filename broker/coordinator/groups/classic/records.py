@@ -6,6 +6,7 @@ Source: KIP-345 (instance ids in v3), KIP-211 (the time of the last state change
 
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
+from copy import copy
 from typing import Final
 
 from broker.coordinator.effects import Record
@@ -72,6 +73,19 @@ def values_to_members(value: GroupMetadataValue) -> Members:
     if value.leader is None or value.leader in members:
         members.leader_id = value.leader
     return members
+
+
+def with_current_static_ids(value: GroupMetadataValue, members: Members) -> GroupMetadataValue | None:
+    """Return `value` with the ids that its static members have in `members`, or None if no id has changed."""
+    updated, items = copy(value), [copy(item) for item in value.members]
+    for item in items:
+        member = None if item.group_instance_id is None else members.static_member(item.group_instance_id)
+        if member is not None:
+            if value.leader == item.member_id:
+                updated.leader = member.member_id
+            item.member_id = member.member_id
+    updated.members = items
+    return None if items == list(value.members) else updated
 
 
 def subscribed_topics(members: Iterable[Member], protocol: str | None) -> frozenset[str] | None:

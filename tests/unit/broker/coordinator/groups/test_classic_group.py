@@ -17,7 +17,6 @@ from cluster.wire.messages.consumer_protocol import ConsumerProtocolSubscription
 from cluster.wire.messages.groups import JoinGroupRequestProtocol, LeaveGroupRequest, MemberIdentity
 from cluster.wire.messages.internal_records import GroupMetadataKey, GroupMetadataValue
 from cluster.wire.schema import Request
-from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.unit.broker.coordinator.groups.classic_rig import WALL_MS, ShardClient, StoringWaiter, context
 from tests.unit.broker.coordinator.groups.classic_table import (
     INSTANCE,
@@ -377,7 +376,6 @@ def test_the_old_id_of_a_static_member_is_fenced() -> None:
     assert code_of(again.answer()) == ErrorCode.FENCED_INSTANCE_ID
 
 
-@known_fault
 def test_a_static_member_that_restarts_in_a_rebalance_is_not_fenced_by_the_next_coordinator() -> None:
     client = ShardClient()
     prepared = stable(client, GROUP)
@@ -387,7 +385,7 @@ def test_a_static_member_that_restarts_in_a_rebalance_is_not_fenced_by_the_next_
     member_id = generation_of(restarted).member_id
     client.fail_over()
     again = client.send(join(GROUP, member_id, instance_id=INSTANCE), 9)
-    assert again.waits() or code_of(again.answer()) != ErrorCode.FENCED_INSTANCE_ID, KNOWN_FAULT
+    assert again.waits() or code_of(again.answer()) != ErrorCode.FENCED_INSTANCE_ID
 
 
 def test_a_static_member_that_changes_the_protocol_of_the_group_makes_it_rebalance() -> None:

@@ -47,9 +47,13 @@ class ClassicGroups(RuleBasedStateMachine):
 
     # Rules.
 
-    @initialize(delay_ms=st.sampled_from([0, 0, 1000]), members=st.integers(0, 4))
-    def the_group_has_members(self, delay_ms: int, members: int) -> None:
+    @initialize(delay_ms=st.sampled_from([0, 0, 1000]), members=st.integers(0, 4), has_static=st.booleans())
+    def the_group_has_members(self, delay_ms: int, members: int, has_static: bool) -> None:
         self.context.config = replace(self.context.config, initial_rebalance_delay_ms=delay_ms)
+        if has_static:
+            self.a_static_member_starts("i", 9, b"reads")
+            self.time_passes(delay_ms)
+            self.the_leader_assigns()
         for _ in range(members):
             self.somebody_joins(3, ("range", "sticky"), b"reads", REBALANCE_TIMEOUTS_MS[1])
         self.time_passes(delay_ms)
@@ -62,7 +66,7 @@ class ClassicGroups(RuleBasedStateMachine):
 
     @rule(instance=st.sampled_from(["i", "j"]), version=st.sampled_from([5, 9]), metadata=metadata)
     def a_static_member_starts(self, instance: str, version: int, metadata: bytes) -> None:
-        old = self.group.members.static_member(instance)
+        old = self.group.members.static_member(instance) or self.replayed().members.static_member(instance)
         request = classic_table.join(GROUP, instance_id=instance, names=("range", "sticky"), metadata=metadata)
         request.session_timeout_ms = SESSION_TIMEOUT_MS
         request.rebalance_timeout_ms = REBALANCE_TIMEOUTS_MS[0]
@@ -209,6 +213,9 @@ class ClassicGroups(RuleBasedStateMachine):
 
     def on_joined(self, response: JoinGroupResponse) -> None:
         assert response.generation_id == self.group.generation, "a member is told the generation of its group"
+        member = self.group.members.get(response.member_id)
+        stored = member and self.replayed().members.static_member(member.instance_id)
+        assert not stored or stored.member_id == response.member_id, "the next coordinator would fence this member"
         if response.leader == response.member_id and not response.skip_assignment:
             leaders = self.leaders.setdefault((self.life, response.generation_id), set())
             leaders.add(response.member_id)
