@@ -128,6 +128,12 @@ class ShareSessions:
     def find(self, group_id: str, key: TopicIdPartition) -> SharePartition | None:
         return self._partitions.get(group_id, {}).get(key)
 
+    def load(self, group_id: str, partition: Partition) -> SharePartition:
+        """Start to load a share partition that `find` lacks. Without a session, it is dropped once it is idle."""
+        share = SharePartition(group_id, partition, self._services, self._on_closed)
+        self._partitions.setdefault(group_id, {})[partition.key] = share
+        return share
+
     def attach(self, session: ShareSession, key: TopicIdPartition) -> SharePartition:
         """Return the share partition for one of the session's partitions, and start to load it if necessary."""
         entry = session.partitions[key]
@@ -135,8 +141,7 @@ class ShareSessions:
             entry.share = None
             share = self.find(session.group_id, key)
             if share is None:
-                share = SharePartition(session.group_id, self.led_partition(key), self._services, self._on_closed)
-                self._partitions.setdefault(session.group_id, {})[key] = share
+                share = self.load(session.group_id, self.led_partition(key))
             else:
                 share.verify_state()
             share.session_count += 1

@@ -7,7 +7,6 @@ import pytest
 from client.admin.admin import ConfigChange, ConfigResource, ResourceType
 from client.share.consumer import ShareConsumer
 from cluster.ids import TopicPartition
-from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.sim.run import run
 from tests.sim.scenario import draw_with_share_group
 from tests.sim.tiered_cluster import TieredCluster
@@ -26,7 +25,6 @@ def test_every_record_is_accepted_or_given_up_whatever_happens(seed):
         assert ("share dead letters" in result.coverage) == scenario.sharing.has_dead_letters
 
 
-@known_fault
 def test_a_new_leader_writes_an_outstanding_dead_letter_without_a_worker():
     letters = TopicPartition("dlq.t", 0)
 
@@ -59,7 +57,7 @@ def test_a_new_leader_writes_an_outstanding_dead_letter_without_a_worker():
             worker.subscribe("t")
             assert not await worker.poll(10_000)
         assert is_written()
-        assert was_written, KNOWN_FAULT
+        assert was_written
 
     lab = TieredCluster({"offsets.topic.replication.factor": "3", "share.coordinator.state.topic.min.isr": "1"})
     lab.run(story)

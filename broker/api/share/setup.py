@@ -14,6 +14,7 @@ from broker.coordinator import runtime
 from broker.coordinator.groups.coordinator import GroupCoordinator
 from broker.coordinator.runtime import CoordinatorLogs
 from broker.coordinator.share_state.client import ShareStateClient
+from broker.coordinator.share_state.reminders import remind_leaders
 from broker.coordinator.share_state.shard import ShareStateContext, ShareStateShard
 from broker.metadata.commands import Controller
 from broker.metadata.live_properties import LiveProperties
@@ -63,6 +64,7 @@ class ShareGroups:
             commit_timeout_ms=properties.integer("share.coordinator.write.timeout.ms"),
         )
         state = ShareStateClient(peers=peers, images=controller, clock=clock, create_topic=create_topic)
+        spawner.spawn(remind_leaders(self.coordinator, state, clock), "dead-letter-reminders")
         read_log = partial(read_or_fail, replicas)
         live = LiveProperties(properties, lambda: controller.image.broker_config(broker_id))
         dead_letters = DeadLetterWriter(

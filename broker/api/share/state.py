@@ -89,7 +89,10 @@ def _for_each_partition(
 
 
 class SharePartitionsApi:
-    """Tells a group coordinator where the logs end, and how many records the members hold."""
+    """Tells a group coordinator where the logs end, and how many records the members hold.
+
+    A share coordinator uses the same request for its reminders of dead letters.
+    """
 
     def __init__(self, *, sessions: ShareSessions) -> None:
         self._sessions = sessions
@@ -103,9 +106,7 @@ class SharePartitionsApi:
                 messages.LeaderTopicResult(
                     topic_id=topic.topic_id,
                     partitions=[
-                        self._describe(
-                            request.group_id, TopicIdPartition(topic.topic_id, part.partition), part.written_epoch
-                        )
+                        self._describe(request.group_id, TopicIdPartition(topic.topic_id, part.partition), part)
                         for part in topic.partitions
                     ],
                 )
@@ -113,14 +114,16 @@ class SharePartitionsApi:
             ]
         )
 
-    def _describe(self, group_id: str, key: TopicIdPartition, written_epoch: int) -> messages.LeaderResult:
+    def _describe(self, group_id: str, key: TopicIdPartition, part: messages.StatePartition) -> messages.LeaderResult:
         try:
             partition = self._sessions.led_partition(key)
             leader_epoch = partition.leading().role.leader_epoch
-            end_offset = end_of_earlier_epoch(partition, leader_epoch, written_epoch)
+            end_offset = end_of_earlier_epoch(partition, leader_epoch, part.written_epoch)
         except KafkaError as error:
             return messages.LeaderResult(partition=key.partition, error_code=error.code)
         share = self._sessions.find(group_id, key)
+        if share is None and part.has_dead_letters:
+            self._sessions.load(group_id, partition)
         return messages.LeaderResult(
             partition=key.partition,
             log_start_offset=partition.tiers.start_offset,

@@ -109,8 +109,19 @@ class ShareStateClient:
         self, group_id: str, written_epochs: Mapping[TopicIdPartition, int]
     ) -> dict[TopicIdPartition, LeaderResult]:
         """Ask each partition's leader, once. A leader that cannot respond gives LEADER_NOT_AVAILABLE."""
-        image = self._images.image
         items = {key: StatePartition(partition=key.partition, written_epoch=it) for key, it in written_epochs.items()}
+        return await self._call_leaders(group_id, items)
+
+    async def remind_of_dead_letters(
+        self, group_id: str, keys: Collection[TopicIdPartition]
+    ) -> dict[TopicIdPartition, LeaderResult]:
+        items = {key: StatePartition(partition=key.partition, has_dead_letters=True) for key in keys}
+        return await self._call_leaders(group_id, items)
+
+    async def _call_leaders(
+        self, group_id: str, items: Mapping[TopicIdPartition, StatePartition]
+    ) -> dict[TopicIdPartition, LeaderResult]:
+        image = self._images.image
         leaders = {key: found.leader for key in items if (found := image.partition(*key)) is not None}
         return _with_failures(_DESCRIBE, items, await self._attempt(_DESCRIBE, group_id, items, leaders))
 

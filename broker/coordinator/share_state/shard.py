@@ -69,6 +69,8 @@ class ShareStateShard:
         self._snapshots: dict[SharePartitionKey, ShareSnapshotValue] = {}
         #: The share partitions that were loaded without a start offset. The log may have lost a later record with one.
         self._loaded_unstarted: set[SharePartitionKey] = set()
+        #: The share partitions with dead letters that are not written yet.
+        self.archiving: set[SharePartitionKey] = set()
 
     @property
     def partition_count(self) -> int:
@@ -82,10 +84,7 @@ class ShareStateShard:
             return
         parsed = decode_versioned(ShareSnapshotKey, key)
         share_key = SharePartitionKey(parsed.group_id, parsed.topic_id, parsed.partition)
-        if value is None:
-            self._snapshots.pop(share_key, None)
-        else:
-            self._snapshots[share_key] = decode_versioned(ShareSnapshotValue, value)
+        self._set(share_key, None if value is None else decode_versioned(ShareSnapshotValue, value))
 
     def end_transaction(self, producer: Producer, *, committed: bool) -> None:
         """Do nothing: this topic has no transactions."""
@@ -219,12 +218,18 @@ class ShareStateShard:
         _check_leader_epoch(snapshot, leader_epoch)
         return snapshot
 
+    def _set(self, key: SharePartitionKey, snapshot: ShareSnapshotValue | None) -> None:
+        self.archiving.discard(key)
+        if snapshot is None:
+            self._snapshots.pop(key, None)
+            return
+        self._snapshots[key] = snapshot
+        if DeliveryState.ARCHIVING in [batch.delivery_state for batch in snapshot.state_batches]:
+            self.archiving.add(key)
+
     def _store(self, key: SharePartitionKey, snapshot: ShareSnapshotValue | None) -> Record:
         """Replace or delete a snapshot, and return the record of that."""
-        if snapshot is None:
-            del self._snapshots[key]
-        else:
-            self._snapshots[key] = snapshot
+        self._set(key, snapshot)
         record_key = ShareSnapshotKey(group_id=key.group_id, topic_id=key.topic_id, partition=key.partition)
         return Record(encode_versioned(record_key, 0), None if snapshot is None else encode_versioned(snapshot, 0))
 

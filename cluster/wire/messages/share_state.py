@@ -170,6 +170,8 @@ class StatePartition(Struct):
     partition: int32 = field("0+")
     #: Only in DescribeSharePartitions: see `ReadStateResult`.
     written_epoch: int32 = field("0+", tag=PRIVATE_TAG, default=-1)
+    #: Only in DescribeSharePartitions: the leader is to load the state, and write its outstanding dead letters.
+    has_dead_letters: bool = field("0+", tag=PRIVATE_TAG + 1)
 
 
 #: v1 delivery_complete_count (KIP-1226).
