@@ -123,6 +123,7 @@ class ControllerServer:
         )
         self._metrics = ControllerMetrics(self._quorum, lambda: self._service.is_active)
         fan_out.entry_listeners += [lambda _: self._history.on_entry(), self._metrics.on_entry]
+        fan_out.entry_listeners.append(self._replica_balancer.cancelled.on_entry)
 
     @property
     def image(self) -> MetadataImage:

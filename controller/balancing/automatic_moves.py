@@ -23,7 +23,7 @@ from controller.decision import Context, Decision, reject, with_cause
 from controller.elections import PartitionChangeRequest, PartitionChanges, eligibility_of
 from controller.replica_sets import cancel_reassignment, is_reassigning, start_reassignment
 
-_CAUSE = "automatic balancing"
+CAUSE = "automatic balancing"
 
 
 def decide_balance_replicas(context: Context, command: BalanceReplicas) -> Decision:
@@ -49,16 +49,16 @@ def decide_balance_replicas(context: Context, command: BalanceReplicas) -> Decis
             continue
         running += is_copying(updated) - is_copying(partition)
         replaced.update(each for each in updated.removing_replicas if changes.ineligible_reason(each))
-        request = PartitionChangeRequest(f"{_CAUSE}: {move.reason}", reassigned=updated)
+        request = PartitionChangeRequest(f"{CAUSE}: {move.reason}", reassigned=updated)
         record = changes.change(image.topics[move.topic_id], move.partition, request)
         records += [] if record is None else [record]
     joined = listed_brokers(image, JOINED_BROKERS)
     returning = replaced.intersection(image.brokers) - drained - joined
     if returning:
-        event = f"{_CAUSE}: a broker that is being replaced gets its share again if it comes back"
+        event = f"{CAUSE}: a broker that is being replaced gets its share again if it comes back"
         records += _set_list(image, JOINED_BROKERS, joined | returning, event)
     else:
-        event = f"{_CAUSE}: nothing more can move to broker {format_broker_list(joined.intersection(command.filled))}"
+        event = f"{CAUSE}: nothing more can move to broker {format_broker_list(joined.intersection(command.filled))}"
         records += _set_list(image, JOINED_BROKERS, joined.difference(command.filled), event)
     return Decision(records=tuple(records))
 
@@ -82,7 +82,7 @@ def on_first_registration(context: Context, broker_id: int) -> list[CausedRecord
     image = context.image
     if not (image.topics and _is_enabled(context)):
         return []
-    event = f"{_CAUSE}: broker {broker_id} joined the cluster"
+    event = f"{CAUSE}: broker {broker_id} joined the cluster"
     return _set_list(image, JOINED_BROKERS, listed_brokers(image, JOINED_BROKERS) | {broker_id}, event)
 
 

@@ -19,6 +19,7 @@ from cluster.metadata.records import NO_LEADER
 from cluster.metadata.replica_plans import Move, Placement, plan_fill, plan_replacement
 from cluster.structures.value_class import value_class
 from controller.balancing.automatic_moves import can_cancel, is_copying
+from controller.balancing.cancelled_moves import CancelledMoves
 from controller.decision import min_insync_replicas
 from controller.replica_sets import is_reassigning, original_replicas
 
@@ -39,12 +40,15 @@ class Situation:
     #: The brokers that have been out of service for `replace_after_ms`.
     gone: frozenset[int]
     is_settled: bool
+    #: The partitions that stay where they are, because an operator has cancelled their moves.
+    cancelled: frozenset[TopicPartition]
 
 
 class BrokerTimes:
     """Since when each broker has been in or out of service, as far as this controller has seen while it is active."""
 
-    def __init__(self, image: MetadataImage, now_ms: int) -> None:
+    def __init__(self, image: MetadataImage, now_ms: int, cancelled: CancelledMoves) -> None:
+        self._cancelled = cancelled
         self._started_ms = self._unsettled_ms = now_ms
         #: Broker -> its epoch, or None while it is out of service, and since when.
         self._states: dict[int, tuple[int | None, int]] = {}
@@ -90,6 +94,7 @@ class BrokerTimes:
             unfit=unfit,
             gone=frozenset(gone),
             is_settled=now_ms - self._unsettled_ms >= settings.settle_ms,
+            cancelled=self._cancelled.partitions(),
         )
 
 
@@ -164,7 +169,7 @@ def _replacements(
         and state.leader != NO_LEADER
         and not is_reassigning(state)
         and len(state.replicas) > 1
-    }
+    } - situation.cancelled
     if not movable:
         return []
     racks = {broker_id: broker.rack for broker_id, broker in image.brokers.items() if broker_id not in situation.gone}
@@ -191,7 +196,7 @@ def _shares(
         key
         for key, state in partitions.items()
         if len(state.replicas) >= max(2, needed[key.topic]) and drained.isdisjoint(state.replicas)
-    }
+    } - situation.cancelled
     in_sync = {
         key
         for key in eligible

@@ -12,6 +12,7 @@ from cluster.metadata.image import MetadataImage
 from cluster.metadata.messages import Heartbeat
 from cluster.metadata.releases import V0_3
 from cluster.seams import Clock, NotLeader, UnknownOutcome
+from controller.balancing.cancelled_moves import CancelledMoves
 from controller.balancing.move_policy import BrokerTimes, Situation, next_step
 from controller.proposals import Proposer, TooManyInFlight
 
@@ -29,6 +30,7 @@ class ReplicaBalancer:
         self._proposer = proposer
         self._static = static
         self._image = MetadataImage()
+        self.cancelled = CancelledMoves()
         #: None unless this controller is active.
         self._times: BrokerTimes | None = None
         #: The last metadata offset and situation in which there was nothing to do.
@@ -36,12 +38,13 @@ class ReplicaBalancer:
 
     def activate(self, image: MetadataImage) -> None:
         self._image = image
-        self._times = BrokerTimes(image, self._clock.now_ms())
+        self._times = BrokerTimes(image, self._clock.now_ms(), self.cancelled)
 
     def deactivate(self) -> None:
         self._times = None
 
     def on_image(self, image: MetadataImage) -> None:
+        self.cancelled.on_image(image)
         if self._times is not None and image.brokers is not self._image.brokers:
             self._times.on_image(image, self._clock.now_ms())
         self._image = image

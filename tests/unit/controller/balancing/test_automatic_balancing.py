@@ -21,8 +21,8 @@ from cluster.metadata.commands import (
 )
 from cluster.metadata.records import ResourceType
 from cluster.metadata.releases import CURRENT, V0_3, V0_9
+from controller.balancing.cancelled_moves import CancelledMoves
 from controller.balancing.move_policy import BrokerTimes, next_step
-from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.unit.controller.world import World, registration
 
 SETTLE_MS = 60_000
@@ -34,7 +34,7 @@ class Cluster(World):
     """Brokers 1 to 3 and a topic t, with automatic balancing at its default settings."""
 
     def __init__(self, *replicas, racks=None, rules=CURRENT.rules, level=V0_3.level, **configs):
-        self.times, self.now_ms = None, 0
+        self.times, self.now_ms, self.cancelled = None, 0, CancelledMoves()
         super().__init__(level=level, rules=rules)
         self.start(1, 2, 3, racks=racks)
         self.create("t", *(replicas or ROTATIONS * 4), **configs)
@@ -42,14 +42,18 @@ class Cluster(World):
         self.change_controller()
 
     def apply(self, envelope):
+        count = len(self.recorder.entries)
         applied = super().apply(envelope)
+        for entry in self.recorder.entries[count:]:
+            self.cancelled.on_image(self.image)
+            self.cancelled.on_entry(entry)
         if self.times is not None:
             self.times.on_image(self.image, self.now_ms)
         return applied
 
     def change_controller(self):
         self.machine.restore(self.machine.snapshot())
-        self.times = BrokerTimes(self.image, self.now_ms)
+        self.times = BrokerTimes(self.image, self.now_ms, self.cancelled)
 
     def configure(self, key, value, broker=""):
         changes = (ConfigChange(key=key, operation=ConfigOperation.SET, value=value),)
@@ -206,7 +210,31 @@ def test_moves_outlast_a_restart_of_their_target_but_not_its_absence():
     assert not cluster.moving()
 
 
-@known_fault
+def test_a_cancelled_move_keeps_no_later_failure_from_being_repaired():
+    cluster = with_moves_to_4()
+    number = cluster.moving()[0]
+    cluster.reassign(number, None)
+    assert cluster.finish(SETTLE_MS)[4] == 9
+    assert 4 not in cluster.partitions[number].replicas
+    cluster.fence(3)
+    assert cluster.finish(REPLACE_MS) == {1: 12, 2: 12, 4: 12}
+
+
+@pytest.mark.parametrize("is_cancelled_first", [False, True])
+@pytest.mark.parametrize("is_drained", [False, True])
+def test_a_cancelled_move_to_a_lost_or_drained_broker_gets_another_target(is_drained, is_cancelled_first):
+    cluster = Cluster((1, 2, 3))
+    cluster.start(4, 5)
+    cluster.fence(3)
+    cluster.step(REPLACE_MS)
+    (target,) = cluster.partitions[0].adding_replicas
+    if is_cancelled_first:
+        cluster.reassign(0, None)
+    cluster.configure(DRAINED_BROKERS, str(target)) if is_drained else cluster.fence(target)
+    cluster.reassign(0, None)
+    assert cluster.finish(SETTLE_MS).keys() == {1, 2, 9 - target}
+
+
 def test_a_move_that_an_operator_has_cancelled_does_not_start_again():
     cluster = Cluster((1, 2, 3))
     cluster.start(4)
@@ -216,7 +244,7 @@ def test_a_move_that_an_operator_has_cancelled_does_not_start_again():
     cluster.reassign(0, None)
     assert not cluster.moving()
     cluster.step(SETTLE_MS)
-    assert not cluster.moving(), KNOWN_FAULT
+    assert not cluster.moving()
 
 
 def test_an_operators_reassignment_pauses_balancing_and_is_never_cancelled():
