@@ -114,6 +114,7 @@ class ReplicationParts:
             stalled_followers=lambda: stalled_followers(
                 replicas.active_leaderships.leaderships, replicas.image, clock.now_ms() - config.timeouts.progress_ms
             ),
+            impairments=replicas.impairments,
             lease=peers.lease,
         )
 

@@ -19,7 +19,7 @@ from cluster.ids import Endpoint
 from cluster.metadata.commands import CommandOf
 from cluster.metadata.history import HistoryPage, HistoryQuery
 from cluster.metadata.image import MetadataImage
-from cluster.metadata.messages import ChangeVotersRequest, StatusResponse
+from cluster.metadata.messages import ChangeVotersRequest, Impairments, StatusResponse
 from cluster.seams import Clock, Net, Rng, Spawner, Task
 
 R = TypeVar("R")
@@ -47,6 +47,7 @@ class ControllerLink:
         is_short_of_space: Callable[[], bool],
         unreachable_brokers: Callable[[], tuple[int, ...]] = tuple,
         stalled_followers: Callable[[], tuple[int, ...]] = tuple,
+        impairments: Callable[[], Impairments | None],
         lease: Lease,
     ) -> None:
         self._spawner = spawner
@@ -65,6 +66,7 @@ class ControllerLink:
             is_short_of_space,
             unreachable_brokers,
             stalled_followers,
+            impairments,
             lease,
         )
         self._tasks: list[Task] = []

@@ -22,6 +22,10 @@ log = logging.getLogger(__name__)
 #: would cause a sequence gap, and an idempotent producer would bump its epoch and resend records that may already be
 #: written.
 APPEND_PAUSE_MS = 1000
+#: A lack of file descriptors is reported once its errors have gone on for this long, with no pause of this length.
+SHORTAGE_MS = 10_000
+#: For how long it is then reported. A broker without leaderships opens fewer files, so its errors may end too early.
+SHORTAGE_REPORT_MS = 300_000
 
 
 class StorageHealth:
@@ -41,6 +45,12 @@ class StorageHealth:
         self.on_damage: list[Callable[[Unreadable], None]] = []
         #: Monotonic time until which appends are rejected. 0 if they never were.
         self._reject_until_ms = 0
+        #: When the last series of errors for lack of descriptors began, and until when that lack is reported.
+        self._shortage_since_ms = self._report_until_ms = 0
+
+    @property
+    def is_out_of_descriptors(self) -> bool:
+        return self._clock.now_ms() < self._report_until_ms
 
     def check_append(self, coordinated: Partition | None = None, records: Buffer = b"") -> None:
         """`coordinated` is the partition if `records` are those of a coordinator, which may use the reserve."""
@@ -67,7 +77,7 @@ class StorageHealth:
         elif isinstance(error, FileNotFoundError) and (path := _path_in_partition(str(error.filename))) is not None:
             self._report_damage(FileMissing(path))
         elif error.errno in OUT_OF_DESCRIPTORS:
-            self._reject_until_ms = self._clock.now_ms() + APPEND_PAUSE_MS
+            self._on_out_of_descriptors(self._clock.now_ms())
             log.error("out of file descriptors, so appends are paused: raise `ulimit -n` (%s)", error)
         elif error.errno in FULL and not isinstance(error, SyncFailed):
             if not self.full_disks.includes_own:
@@ -81,6 +91,13 @@ class StorageHealth:
         """End the process, because a change of the replicas failed halfway."""
         end = self._exit_disk_full if error.errno in FULL else self._fail_stop
         end(f"the log directory failed while {activity}: {error}")
+
+    def _on_out_of_descriptors(self, now_ms: int) -> None:
+        if not self._reject_until_ms or now_ms - self._reject_until_ms >= SHORTAGE_MS - APPEND_PAUSE_MS:
+            self._shortage_since_ms = now_ms
+        elif now_ms - self._shortage_since_ms >= SHORTAGE_MS:
+            self._report_until_ms = now_ms + SHORTAGE_REPORT_MS
+        self._reject_until_ms = now_ms + APPEND_PAUSE_MS
 
     def _report_damage(self, error: Unreadable) -> None:
         for callback in self.on_damage:

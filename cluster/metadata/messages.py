@@ -89,6 +89,15 @@ class WatchChunk:
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
+class Impairments:
+    """Why a broker that is in service should leave leaderships to other replicas."""
+
+    is_out_of_descriptors: bool = False
+    #: Whether it has had a replica of a tiered partition since its start, but has no object store in its settings.
+    lacks_store: bool = False
+
+
+@value_class(frozen=True, slots=True, kw_only=True)
 class Heartbeat:
     """A broker's heartbeat. It is sent periodically, and immediately when one of its fields changes."""
 
@@ -106,6 +115,7 @@ class Heartbeat:
     unreachable_brokers: tuple[int, ...] = ()
     #: The live followers that get no records from this broker, and without which it cannot commit.
     stalled_followers: tuple[int, ...] = ()
+    impairments: Impairments | None = None
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

@@ -37,9 +37,13 @@ def brokers_to_relieve(links: Collection[Link]) -> set[int]:
 
 
 def choose_successors(
-    image: MetadataImage, links: Set[Link], default_min_isr: int, excluded: Collection[int] = ()
+    image: MetadataImage, links: Set[Link], default_min_isr: int, suspects: Collection[int] = ()
 ) -> dict[int, list[TopicPartition]]:
-    """Return the partitions that should get another leader, by that leader, which is none of `excluded`."""
+    """Return the partitions that should get another leader, by that leader.
+
+    The links of `suspects` have dropped records lately. Such a broker is the last choice, only for a partition that
+    refuses writes, and never in place of another suspect.
+    """
     relieved = brokers_to_relieve(links)
     active = {broker_id for broker_id, broker in image.brokers.items() if broker.active}
     moves: dict[int, list[TopicPartition]] = {}
@@ -47,15 +51,20 @@ def choose_successors(
         if state.leader not in relieved:
             continue
         min_isr = min(min_insync_replicas(image, topic.name, default_min_isr), len(state.replicas))
+        current_size = _expected_isr_size(state, state.leader, links, active)
         # The move may cost neither the writes nor the second copy. An election from the ELR drops the records above the
         # high watermark, so it must bring the writes back.
         needed = dict.fromkeys(state.elr, min_isr)
-        needed |= dict.fromkeys(state.isr, min(max(min_isr, 2), _expected_isr_size(state, state.leader, links, active)))
-        for each in (*state.isr, *state.elr):
+        needed |= dict.fromkeys(state.isr, min(max(min_isr, 2), current_size))
+        candidates = [each for each in (*state.isr, *state.elr) if each not in suspects]
+        if state.leader not in suspects and current_size < min_isr:
+            last_choices = [each for each in (*state.isr, *state.elr) if each in suspects]
+            needed |= dict.fromkeys(last_choices, min_isr)
+            candidates += last_choices
+        for each in candidates:
             if (
                 each in active
                 and each not in relieved
-                and each not in excluded
                 and _expected_isr_size(state, each, links, active) >= needed[each]
             ):
                 if len(partitions := moves.setdefault(each, [])) < MOVES_MAX:

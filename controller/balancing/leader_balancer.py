@@ -8,11 +8,13 @@ interrupts them for seconds. A restarted broker begins afresh, unless it keeps c
 groups would never finish a rebalance. Only the active controller remembers the failures.
 A broker that another broker cannot reach gets no leaderships back while that lasts. If it lasts long, one end of each
 blocked link loses its leaderships, even if rebalancing is disabled: see `blocked_links.py`. So does a leader whose
-followers are stalled. Only a leader can show that fault, so that broker then gets no leaderships for a fixed time.
+followers are stalled. Only a leader can show that fault, so that broker then gets no leaderships for a fixed time,
+unless writes need it. A leader that reports an impairment is replaced too: see `impaired_leaders.py`.
 """
 
 import logging
 
+from cluster.ids import TopicPartition
 from cluster.metadata.commands import ElectionType, ElectLeaders
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.messages import Heartbeat
@@ -21,7 +23,8 @@ from cluster.seams import Clock, NotLeader, UnknownOutcome
 from cluster.structures.value_class import value_class
 from cluster.tasks.backoff import exponential_ms
 from controller.balancing.blocked_links import Link, brokers_to_relieve, choose_successors
-from controller.balancing.preferred_leaders import partitions_to_move
+from controller.balancing.impaired_leaders import ImpairedBrokers
+from controller.balancing.preferred_leaders import MOVES_MAX, partitions_to_move
 from controller.proposals import Proposer, TooManyInFlight
 
 log = logging.getLogger(__name__)
@@ -73,6 +76,7 @@ class Rebalancer:
         self._reported: dict[int, dict[Link, int]] = {}
         #: The leaders that were replaced because of stalled followers, each with the end of its hold.
         self._stalled_until_ms: dict[int, int] = {}
+        self._impaired = ImpairedBrokers()
 
     def activate(self, image: MetadataImage) -> None:
         self._image = image
@@ -83,6 +87,7 @@ class Rebalancer:
     def deactivate(self) -> None:
         self._image = None
         self._reported.clear()
+        self._impaired = ImpairedBrokers()
 
     def on_image(self, image: MetadataImage) -> None:
         if self._image is None:
@@ -110,7 +115,8 @@ class Rebalancer:
         sender, since_ms = heartbeat.broker_id, self._reported.get(heartbeat.broker_id, {})
         named = [Link(sender, each) for each in heartbeat.unreachable_brokers]
         named += [Link(each, sender) for each in heartbeat.stalled_followers]
-        if not since_ms.keys() <= set(named):
+        has_recovered = self._impaired.on_heartbeat(heartbeat)
+        if has_recovered or not since_ms.keys() <= set(named):
             self._quick_passes_left = self._settings.quick_passes
         self._reported[sender] = {link: since_ms.get(link, self._clock.now_ms()) for link in named}
 
@@ -156,6 +162,8 @@ class Rebalancer:
             self._end_backoffs()
             if self._image is not None:
                 await self._avoid_blocked_links(self._image)
+            if self._image is not None:
+                await self._replace_impaired_leaders(self._image)
             image = self._image
             if image is None or not self._settings.enabled:
                 continue
@@ -170,7 +178,7 @@ class Rebalancer:
         links = self._blocked_links(image, 0)
         held_back = {*self._held_until_ms, *self._stalled_until_ms, *brokers_to_relieve(links)}
         held_back.update(link.target for link in links)
-        partitions = partitions_to_move(image, percentage, held_back)
+        partitions = partitions_to_move(image, percentage, held_back, self._impaired.is_worse_than_leader)
         if not partitions:
             return
         log.info("moving %d partitions to their preferred leaders: %s", len(partitions), trigger)
@@ -195,12 +203,22 @@ class Rebalancer:
         )
         moves = choose_successors(image, links, self._proposer.min_insync_replicas, self._stalled_until_ms)
         for successor, partitions in moves.items():
-            log.warning("moving the leadership of %d partitions to broker %d: %s", len(partitions), successor, reason)
-            await self._propose(
-                ElectLeaders(
-                    election=ElectionType.PREFERRED, partitions=tuple(partitions), reason=reason, successor=successor
-                )
+            await self._move(partitions, successor, reason)
+
+    async def _replace_impaired_leaders(self, image: MetadataImage) -> None:
+        excluded = {*self._held_until_ms, *self._stalled_until_ms}.union(*self._blocked_links(image, 0))
+        moves = self._impaired.choose_successors(image, excluded)
+        if moves and self._proposer.agreed_rules() >= V0_8.rules:
+            for (successor, reason), partitions in moves.items():
+                await self._move(partitions[:MOVES_MAX], successor, reason)
+
+    async def _move(self, partitions: list[TopicPartition], successor: int, reason: str) -> None:
+        log.warning("moving the leadership of %d partitions to broker %d: %s", len(partitions), successor, reason)
+        await self._propose(
+            ElectLeaders(
+                election=ElectionType.PREFERRED, partitions=tuple(partitions), reason=reason, successor=successor
             )
+        )
 
     async def _propose(self, command: ElectLeaders) -> None:
         try:

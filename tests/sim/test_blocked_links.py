@@ -12,7 +12,6 @@ from client.producer.producer import Producer
 from cluster.errors import KafkaError
 from cluster.ids import Endpoint, TopicPartition
 from tests.guarantees.rows import started
-from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.sim.differing_inputs import DAY_MS
 from tests.sim.test_guarantees import Site
 
@@ -125,7 +124,6 @@ def test_a_leader_whose_records_reach_no_follower_is_replaced_and_does_not_retur
     Site(seed=2, failing="brokers", settings=settings).run(story)
 
 
-@known_fault
 def test_a_broker_whose_link_has_dropped_records_replaces_a_leader_behind_a_blocked_link():
     async def story(site):
         await site.admin.create_topic(NewTopic(name=KEY.topic, assignments=[[1, 2, 3]]))
@@ -140,7 +138,7 @@ def test_a_broker_whose_link_has_dropped_records_replaces_a_leader_behind_a_bloc
         await site.until(lambda: state(site).isr == (leader,))
         block(site, 1, leader)
         site.up(1)
-        assert await site.world.wait_for(lambda: state(site).leader == 1, 60), KNOWN_FAULT
+        assert await site.world.wait_for(lambda: state(site).leader == 1, 60)
 
     run(story)
 
@@ -215,3 +213,22 @@ def test_a_leader_with_two_slow_followers_stays(monkeypatch):
         assert (state(site).leader, state(site).leader_epoch, state(site).isr) == (leader, 0, (leader,))
 
     run(story)
+
+
+def test_an_automatic_move_behind_a_blocked_link_stays_cancelled():
+    async def story(site):
+        await site.admin.create_topic(NewTopic(name=KEY.topic, assignments=[[1, 2]]))
+        block(site, 3, 1)
+        await site.down({2: "stop"})
+        await site.until(lambda: state(site).is_automatic_move)
+        assert await site.admin.alter_partition_reassignments({KEY: None}) == {KEY: None}
+        await asyncio.sleep(5)
+        assert set(state(site).replicas) == {1, 2}
+
+    settings = {
+        "node.port": PORT,
+        "balance.enable": "true",
+        "balance.settle.ms": 1000,
+        "balance.replace.after.ms": 1000,
+    }
+    Site(seed=2, failing="brokers", settings={f"blumfeld.{key}": str(it) for key, it in settings.items()}).run(story)

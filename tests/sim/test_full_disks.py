@@ -15,7 +15,6 @@ from cluster.ids import TopicPartition
 from cluster.metadata.releases import CURRENT, V0_8
 from controller import brokers
 from tests.guarantees.rows import NODES, started
-from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.sim.test_guarantees import Site
 
 KEY = TopicPartition("t", 0)
@@ -147,7 +146,6 @@ def test_writes_resume_after_a_crash_of_two_brokers_while_the_disk_of_the_third_
     Site(seed=2, failing="brokers").run(story)
 
 
-@known_fault
 def test_a_leader_that_can_open_no_file_is_replaced():
     async def story(site):
         await site.admin.create_topic(NewTopic(name=KEY.topic, assignments=[[1, 2, 3]]))
@@ -156,7 +154,7 @@ def test_a_leader_that_can_open_no_file_is_replaced():
         for _ in range(60):
             replicas.on_storage_error(OSError(errno.EMFILE, "Too many open files"))
             await asyncio.sleep(1)
-        assert state(site).leader != 1, KNOWN_FAULT
+        assert state(site).leader != 1
 
     Site(seed=2).run(story)
 

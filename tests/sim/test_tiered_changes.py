@@ -14,7 +14,6 @@ from cluster.ids import TopicPartition
 from cluster.records.record import NewRecord, build_batch
 from cluster.wire.messages import list_offsets
 from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
-from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.sim.clients import NAMES_ONLY
 from tests.sim.store import SimStore, StoreWeather
 from tests.sim.tiered_cluster import T0, TIERED, TieredCluster, simulated, value, values
@@ -376,7 +375,6 @@ def test_nothing_leaves_the_disks_while_a_replica_has_no_store_or_another(is_con
     TieredCluster().run(story)
 
 
-@known_fault
 @simulated()
 async def test_a_replica_with_the_store_is_elected_before_one_without(lab):
     await lab.admin.create_topic(NewTopic(name="t", assignments=[(1, 2, 3)], configs=TIERED))
@@ -388,7 +386,7 @@ async def test_a_replica_with_the_store_is_elected_before_one_without(lab):
     lab.kill(1)
     await asyncio.sleep(20)
     assert lab.state().leader in (2, 3)
-    assert lab.state().leader == 3, KNOWN_FAULT
+    assert lab.state().leader == 3
 
 
 @simulated(blumfeld_remote_upload_max_lag_ms=5000)

@@ -18,6 +18,7 @@ from cluster.metadata.messages import (
     SESSION,
     Heartbeat,
     HeartbeatAnswer,
+    Impairments,
     ProbeRequest,
     ProbeResponse,
 )
@@ -56,6 +57,7 @@ class BrokerSession:
         is_short_of_space: Callable[[], bool],
         unreachable_brokers: Callable[[], tuple[int, ...]],
         stalled_followers: Callable[[], tuple[int, ...]],
+        impairments: Callable[[], Impairments | None],
         lease: Lease,
     ) -> None:
         self._lease = lease
@@ -63,6 +65,7 @@ class BrokerSession:
         self._is_short_of_space = is_short_of_space
         self._unreachable_brokers = unreachable_brokers
         self._stalled_followers = stalled_followers
+        self._impairments = impairments
         self._context = context
         self._clock = context.clock
         self._settings = context.settings
@@ -173,6 +176,7 @@ class BrokerSession:
             is_short_of_space=self._is_short_of_space(),
             unreachable_brokers=self._unreachable_brokers(),
             stalled_followers=self._stalled_followers(),
+            impairments=self._impairments(),
         )
 
     async def _wait_until_heartbeat_due(self, sent: Heartbeat, incoming: "asyncio.Task[bytes]") -> None:

@@ -47,6 +47,7 @@ class Broker:
         self.images: list[tuple[MetadataImage, MetadataImage]] = []
         self._network = controllers.network
         self.link = ControllerLink(
+            impairments=lambda: None,
             lease=Lease(),
             logs=LeaderlessLogs(lambda _: None),
             is_short_of_space=lambda: False,

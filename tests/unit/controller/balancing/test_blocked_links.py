@@ -90,6 +90,14 @@ def test_a_successor_from_the_elr_must_bring_the_writes_back():
     assert choose_successors(world.image, links, 1) == {}
 
 
+def test_a_broker_whose_link_has_dropped_records_is_the_last_choice_and_only_if_writes_need_it():
+    image = cluster().image
+    assert choose_successors(image, TO_1, 1, {2}) == {3: [KEY]}
+    assert choose_successors(image, TO_1, 1, {2, 3}) == {2: [KEY]}
+    assert choose_successors(image, TO_1, 1, {1, 2, 3}) == {}
+    assert choose_successors(image, {Link(3, 1)}, 1, {2, 3}) == {}
+
+
 def test_a_replica_that_has_crashed_or_is_fenced_is_no_successor():
     crashed, fenced = with_a_lone_leader(clean=False), with_a_lone_leader()
     fenced.fence(3)
