@@ -17,13 +17,13 @@ def replacement_of(directory: str) -> str:
     return directory + _REPLACEMENT_SUFFIX
 
 
-def set_aside(disk: Disk, directory: str) -> str:
+def replace_damaged(disk: Disk, directory: str) -> str:
     """Rename `directory` to an unused name, which is returned, and move its prepared replacement into its place."""
-    aside = next(name for number in count(1) if not disk.exists(name := f"{directory}.damaged-{number}"))
+    kept = next(name for number in count(1) if not disk.exists(name := f"{directory}.damaged-{number}"))
     disk.fsync_dir(directory.rpartition("/")[0])
-    disk.rename(directory, aside)
+    disk.rename(directory, kept)
     finish_replacement(disk, directory)
-    return aside
+    return kept
 
 
 def finish_replacement(disk: Disk, directory: str) -> None:

@@ -152,9 +152,9 @@ class VoterStorage:
         journal.close()
         if founding_id := read_optional_file(disk, self._founding_id_path, FOUNDING_ID_BYTES_MAX):
             replace_file(disk, f"{replacement}/founding", founding_id)
-        aside = quarantine.set_aside(disk, directory)
+        kept = quarantine.replace_damaged(disk, directory)
         self.journal = Journal(disk, f"{directory}/journal", self._identity)
-        return disk.full_path(aside)
+        return disk.full_path(kept)
 
     def close(self) -> None:
         """Sync and close the journal. The final record lets the next start know how much was synced. Blocks."""

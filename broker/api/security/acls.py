@@ -53,20 +53,19 @@ _TIMEOUT_MS: Final = 30_000
 
 
 class AclsApi:
-    """Handles the ACL APIs. `enabled` says whether an authorizer is configured, which is then `access`."""
+    """Handles the ACL APIs. `access` is None if no authorizer is configured."""
 
-    def __init__(self, *, controller: Controller, enabled: bool, access: AccessControl | None) -> None:
+    def __init__(self, *, controller: Controller, access: AccessControl | None) -> None:
         self._access = access
         self._controller = controller
-        self._enabled = enabled
 
     @serves(DESCRIBE_ACLS, "1-3")
     def describe_acls(
         self, request: DescribeAclsRequest, context: RequestContext
     ) -> HandlerResult[DescribeAclsResponse]:
-        if not self._enabled:
+        if self._access is None:
             return DescribeAclsResponse(error_code=ErrorCode.SECURITY_DISABLED, error_message=_DISABLED)
-        if request.access_question is not None and self._access is not None:
+        if request.access_question is not None:
             return in_turns(check_accesses(self._access, request.access_question))
         requested = _filter(request)
         if isinstance(requested, str):
@@ -77,7 +76,7 @@ class AclsApi:
     async def create_acls(self, request: CreateAclsRequest, context: RequestContext) -> CreateAclsResponse:
         requested = [_acl(creation) for creation in request.creations]
         outcomes: Iterable[Outcome]
-        if not self._enabled:
+        if self._access is None:
             outcomes = [Outcome(error_code=ErrorCode.SECURITY_DISABLED, error_message=_DISABLED) for _ in requested]
         else:
             outcomes = await self._create(requested)
@@ -105,7 +104,7 @@ class AclsApi:
 
     @serves(DELETE_ACLS, "1-3")
     async def delete_acls(self, request: DeleteAclsRequest, context: RequestContext) -> DeleteAclsResponse:
-        if not self._enabled:
+        if self._access is None:
             rejected = DeleteAclsFilterResult(error_code=ErrorCode.SECURITY_DISABLED, error_message=_DISABLED)
             return DeleteAclsResponse(filter_results=[rejected for _ in request.filters])
         requested = [_filter(item) for item in request.filters]

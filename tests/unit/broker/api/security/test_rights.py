@@ -4,10 +4,13 @@ from dataclasses import replace
 
 import pytest
 
+from broker.api.guards.access import AccessControl
 from broker.api.security.acls import AclsApi
 from broker.api.security.quotas import QuotasApi
 from broker.api.security.scram_credentials import ScramCredentialsApi
 from broker.requests.responses import RequestContext
+from broker.security.audit_log import AuditLog
+from broker.security.authorizer import AccessRules
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.results import CommandFailed, Outcomes
 from cluster.security.scram import ScramMechanism, credential, salted_password
@@ -33,6 +36,7 @@ from cluster.wire.messages.scram import (
     ScramCredentialUpsertion,
     UserName,
 )
+from tests.fakes.clocks import ManualClock
 from tests.unit.broker.api.rig import Broker
 from tests.unit.broker.network.wire_rig import on_loop
 from tests.unit.controller.world import World, registration
@@ -65,7 +69,7 @@ async def test_commands_that_an_older_controller_cannot_read_are_rejected() -> N
     controller.world.disable_newer_features()
     controller.world.do(replace(registration(1), feature_level_max=3))
     controller.submit = None
-    api = AclsApi(controller=controller, enabled=True, access=None)
+    api = AclsApi(controller=controller, access=_access())
     (refused,) = (await api.create_acls(CreateAclsRequest(creations=[_creation()]), CONTEXT)).results
     assert refused.error_code == ErrorCode.UNSUPPORTED_VERSION
     assert "upgrade it first" in refused.error_message
@@ -74,11 +78,17 @@ async def test_commands_that_an_older_controller_cannot_read_are_rejected() -> N
 @on_loop
 async def test_an_invalid_cidr_range_is_rejected_and_a_host_name_is_kept_as_in_kafka() -> None:
     """KIP-1276. A deny ACL with an invalid range would match no client."""
-    api = AclsApi(controller=ImmediateController(), enabled=True, access=None)
+    api = AclsApi(controller=ImmediateController(), access=_access())
     creations = [_creation(host=host) for host in ("10.0.0.0/33", "10.0.0.0/8", "::1", "host-1")]
     results = (await api.create_acls(CreateAclsRequest(creations=creations), CONTEXT)).results
     assert [item.error_code for item in results] == [ErrorCode.INVALID_REQUEST, 0, 0, 0]
     assert "10.0.0.0/8" in results[0].error_message
+
+
+def _access():
+    return AccessControl(
+        rules=AccessRules(), audit_log=AuditLog(ManualClock()), creates_topics=True, deletes_topics=True
+    )
 
 
 def _creation(**changes) -> AclCreation:
@@ -89,7 +99,7 @@ def _creation(**changes) -> AclCreation:
 
 @on_loop
 async def test_acls_are_created_described_by_resource_and_deleted():
-    api = AclsApi(controller=ImmediateController(), enabled=True, access=None)
+    api = AclsApi(controller=ImmediateController(), access=_access())
     creations = [_creation(), _creation(operation=4), _creation(resource_type=99), _creation(resource_name="")]
     creations.append(_creation(host="10.0.0.0/33"))
     created = await api.create_acls(CreateAclsRequest(creations=creations), CONTEXT)
@@ -114,7 +124,7 @@ async def test_acls_are_created_described_by_resource_and_deleted():
 @on_loop
 async def test_acl_requests_are_rejected_without_an_authorizer():
     """Otherwise an operator would assume that a created ACL is enforced."""
-    api = AclsApi(controller=ImmediateController(), enabled=False, access=None)
+    api = AclsApi(controller=ImmediateController(), access=None)
     described = api.describe_acls(DescribeAclsRequest(), CONTEXT)
     created = await api.create_acls(CreateAclsRequest(creations=[_creation(), _creation()]), CONTEXT)
     deleted = await api.delete_acls(DeleteAclsRequest(filters=[DeleteAclsFilter()]), CONTEXT)
