@@ -59,7 +59,7 @@ def replica_metrics(replicas: ReplicaManager) -> Iterator[Metric]:
 
 
 def damage_metrics(repair: LogRepair, scrubber: Scrubber) -> Iterator[Metric]:
-    ranges = repair.damaged_ranges()
+    ranges = repair.damaged_ranges(with_deleted=False)
     yield gauge("blumfeld_damaged_ranges", "Corrupt ranges of offsets that are not repaired yet.", len(ranges))
     yield gauge("blumfeld_lost_ranges", "Corrupt ranges that no replica has a copy of.", sum(r.is_lost for r in ranges))
     for name, help, value in (

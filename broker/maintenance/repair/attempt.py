@@ -35,7 +35,11 @@ class RepairAttempt:
         self._log = partition_log
         self._sources = sources
         self._runner_for = runner_for
-        #: The offsets of which no copy was found, and the sizes of the copies that were written.
+        #: The offsets below this one are not damaged: this replica has deleted them before its leader.
+        self._deleted_end_offset = max(
+            (it.next_offset for it in partition_log.segments if it.was_deleted_early), default=0
+        )
+        #: The offsets of which no copy was found, and the sizes of the copies that have replaced damage.
         self.without_copy: list[DamagedRange] = []
         self.copied: list[int] = []
         #: Whether some of those offsets have a copy, on a replica that is compacted differently and incomplete too.
@@ -183,7 +187,8 @@ class RepairAttempt:
         await delete.by_replacement(partition_log, old, new, reason, purge).wait()
 
     def _on_copied(self, first_offset: int, next_offset: int, size: int) -> None:
-        self.copied.append(size)
+        if next_offset > self._deleted_end_offset:
+            self.copied.append(size)
         log.warning(
             "%s: %s are repaired from another replica", self._log.partition, offsets_text(first_offset, next_offset)
         )

@@ -116,17 +116,21 @@ class LogRepair:
 
     # For the operator.
 
-    def damaged_ranges(self) -> list[DamagedRange]:
-        """Return the offsets that are known to be unavailable."""
+    def damaged_ranges(self, *, with_deleted: bool = True) -> list[DamagedRange]:
+        """Return the offsets that are known to be unavailable.
+
+        `with_deleted` includes those that this replica has deleted before its leader, and can still copy back.
+        """
         ranges = []
         for each, case in self._cases.items():
-            for _, damage in () if each.closed else each.damage():
+            for segment, damage in () if each.closed else each.damage():
                 first_offset, next_offset = max(damage.first_offset, each.log_start_offset), damage.next_offset
                 is_lost = any(
                     known.is_lost and known.first_offset <= first_offset and next_offset <= known.next_offset
                     for known in case.without_copy
                 )
-                ranges += [DamagedRange(each.partition, first_offset, next_offset, is_lost)] * damage.has_offsets
+                if with_deleted or is_lost or not segment.was_deleted_early:
+                    ranges += [DamagedRange(each.partition, first_offset, next_offset, is_lost)] * damage.has_offsets
         return joined(ranges)
 
     def give_up(self, name: TopicPartition, first_offset: int, next_offset: int) -> None:
