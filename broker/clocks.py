@@ -7,7 +7,7 @@ nothing expires earlier than on Apache Kafka with the same clocks, or with the t
    bound, and a new timestamp is the latest bound. So other clocks can only make this broker keep more.
 2. No wall time is stored unless Kafka stores it too. So a clock that is set back, or put right, leaves nothing behind.
 3. How long a replica has had a record is measured in running time, which no clock can change (see `log/arrivals.py`).
-   That duration narrows the bounds, and replaces a timestamp that is missing or still in the future.
+   That duration narrows the bounds, and replaces a timestamp that is missing.
 """
 
 from collections.abc import Callable, Sequence
@@ -34,16 +34,23 @@ class AgreedTime(NamedTuple):
         if stored_ms is None:
             return timestamp
         arrival_ms = self.earliest_ms - stored_ms
-        if timestamp == NO_TIMESTAMP or timestamp > self.latest_ms + SKEW_MS_MAX:
+        if timestamp == NO_TIMESTAMP:
             return arrival_ms
         return min(timestamp, max(arrival_ms, timestamp - (self.latest_ms - self.earliest_ms)))
+
+    def is_future(self, timestamp: int) -> bool:
+        return timestamp > self.latest_ms + SKEW_MS_MAX
+
+    def waits_since(self, timestamp: int, stored_ms: int | None) -> int:
+        """Like `age_counts_from`, for work that a timestamp in the future must not delay. Not for retention."""
+        return self.age_counts_from(NO_TIMESTAMP if self.is_future(timestamp) else timestamp, stored_ms)
 
     def idle_since(self, timestamp: int, stored_ms: int | None) -> int:
         """Return the time since which both the record's age and its stay on this replica count.
 
         Differs from Kafka, which goes by the timestamp alone, and so forgets a producer in the middle of a backfill.
         """
-        return max(self.age_counts_from(timestamp, stored_ms), self.earliest_ms - (stored_ms or 0))
+        return max(self.waits_since(timestamp, stored_ms), self.earliest_ms - (stored_ms or 0))
 
 
 class AgreedClock:

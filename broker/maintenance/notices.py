@@ -40,6 +40,11 @@ _NOT_COMMITTED: Final = Notice("the records are not committed", "bring enough re
 _OPEN_TRANSACTION: Final = Notice("a transaction is open", "see blumfeld transaction hanging")
 _DAMAGED: Final = Notice("the log is corrupt", "see blumfeld cluster status")
 _DISABLED: Final = Notice("log.cleaner.enable is false", "remove that line, and restart the broker")
+_FUTURE_TIMESTAMP: Final = Notice(
+    "a record's timestamp is in the future",
+    "correct the producer's timestamps, and lower message.timestamp.after.max.ms. To free the space now, use "
+    "retention.bytes or blumfeld topic delete-records, or for compaction min.compaction.lag.ms=0",
+)
 _UNKNOWN: Final = Notice("of a cause that is unknown here", "see the broker's log, and the free space of its disk")
 
 
@@ -96,7 +101,7 @@ def _find_overdue(
                 kinds = ["retention"] * (leads and _is_past_retention(log, time, retention_grace_ms))
                 kinds += ["compaction"] * _is_past_compaction_lag(log, time, compaction_grace_ms)
                 for kind in kinds:
-                    late.setdefault((kind, next(_causes(kind, log, properties))), []).append(name)
+                    late.setdefault((kind, next(_causes(kind, log, time, properties))), []).append(name)
         if budget.spend():
             yield
     notices = [
@@ -136,7 +141,7 @@ def _is_older(log: PartitionLog, offset: int, time: AgreedTime, age_ms: int) -> 
     return timestamp is not None and time.earliest_ms - time.idle_since(timestamp, log.stored_ms(last_offset)) > age_ms
 
 
-def _causes(kind: str, log: PartitionLog, properties: BrokerProperties) -> Iterator[Notice]:
+def _causes(kind: str, log: PartitionLog, time: AgreedTime, properties: BrokerProperties) -> Iterator[Notice]:
     if kind == "compaction":
         if not properties.boolean("log.cleaner.enable"):
             yield _DISABLED
@@ -144,6 +149,10 @@ def _causes(kind: str, log: PartitionLog, properties: BrokerProperties) -> Itera
             yield _DAMAGED
         if log.last_stable_offset(log.high_watermark) < log.high_watermark:
             yield _OPEN_TRANSACTION
+    if kind == "retention" or log.config.min_compaction_lag_ms:
+        offset = max(log.log_start_offset, 0 if kind == "retention" else log.clean_end_offset)
+        if time.is_future(log.segments.floor(offset).indexes.max_timestamp or 0):
+            yield _FUTURE_TIMESTAMP
     if log.high_watermark < log.log_end_offset:
         yield _NOT_COMMITTED
     yield _UNKNOWN

@@ -1,4 +1,4 @@
-"""Only a leader moves the log start offset, a requested deletion holds, and odd timestamps hold no records."""
+"""Only a leader moves the log start offset, a requested deletion holds, and missing timestamps hold no records."""
 
 import asyncio
 import logging
@@ -71,19 +71,28 @@ async def test_a_replica_gets_the_records_back_from_a_start_inside_a_batch(lab):
     assert await lab.read() == values(range(1, 30))
 
 
-def test_a_leader_that_is_replaced_just_after_its_retention_logs_no_damage(caplog):
+def test_a_leader_that_is_replaced_just_after_its_retention_reports_no_damage(caplog):
     async def story(lab):
         logging.disable(logging.NOTSET)
         await lab.create(**LOCAL)
         await lab.write(range(30))
         former = lab.state().leader
         log = lab.replica().log
+        repair, counted = lab.world.machines[former].running["broker"].server._maintenance.repair, []
+        log_damage = repair._log_damage
+
+        def count_and_log(*arguments):
+            counted.append(len(repair.damaged_ranges(with_deleted=False)))
+            log_damage(*arguments)
+
+        repair._log_damage = count_and_log
         # No follower learns of this deletion.
         delete.before(log, 20, reasons.Requested())
         log.delete_segments_below_start()
         await lab.make_leader(lab.state().replicas[1])
         await asyncio.sleep(3)
         assert (starts(lab), lab.replica(former).log.damage()) == ([0, 0, 0], [])
+        assert (repair.repaired_ranges, repair.repaired_bytes, set(counted)) == (0, 0, {0})
 
     TieredCluster({"log.retention.check.interval.ms": "300000"}).run(story)
     assert [each.message for each in caplog.records if each.levelname == "ERROR"] == []
@@ -251,11 +260,24 @@ async def test_one_clock_that_is_behind_does_not_delay_retention(lab):
 
 
 @pytest.mark.parametrize("is_tiered", [False, True])
-@pytest.mark.parametrize("first_timestamp", [-1, host.WALL_START_MS + 8 * DAY_MS], ids=["missing", "in the future"])
-def test_one_timestamp_does_not_hold_a_partition(first_timestamp, is_tiered):
+def test_retention_counts_from_a_timestamp_in_the_future_as_on_kafka(is_tiered):
     async def story(lab):
-        await lab.create(remote_storage_enable=is_tiered, retention_ms=4000, message_timestamp_after_max_ms=9 * DAY_MS)
-        await lab.write(range(30), timestamp=lambda number: first_timestamp if number < 10 else None)
+        await lab.create(remote_storage_enable=is_tiered, retention_ms=2000)
+        await lab.write(range(30), timestamp=lambda _: host.WALL_START_MS + 1_800_000)
+        await asyncio.sleep(8)
+        assert await lab.read() == values(range(30))
+        for machine in lab.world.machines.values():
+            set_clock(machine, 1_800_000)
+        await lab.until(lambda: lab.replica().tiers.start_offset == 30)
+
+    TieredCluster().run(story)
+
+
+@pytest.mark.parametrize("is_tiered", [False, True])
+def test_a_missing_timestamp_does_not_hold_a_partition(is_tiered):
+    async def story(lab):
+        await lab.create(remote_storage_enable=is_tiered, retention_ms=4000)
+        await lab.write(range(30), timestamp=lambda number: -1 if number < 10 else None)
         await asyncio.sleep(3)
         assert lab.replica().tiers.start_offset == 0
         await asyncio.sleep(5)
@@ -322,6 +344,15 @@ async def test_overdue_compaction_is_reported_with_its_cause(lab):
     await asyncio.sleep(64)
     (text,) = await notices(lab)
     assert text.endswith("because log.cleaner.enable is false")
+
+
+@simulated()
+async def test_a_timestamp_that_delays_retention_is_reported(lab):
+    await lab.create(**LOCAL, retention_ms=1000)
+    await lab.write(range(3), timestamp=lambda _: host.WALL_START_MS + 1_800_000)
+    await asyncio.sleep(66)
+    (text,) = await notices(lab)
+    assert text.endswith("because a record's timestamp is in the future")
 
 
 @simulated()

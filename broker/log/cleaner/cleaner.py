@@ -95,7 +95,7 @@ def _sealed_segments(log: PartitionLog, time: AgreedTime) -> list[tuple[Segment,
 def _oldest_time_of(log: PartitionLog, segment: Segment, time: AgreedTime) -> int:
     if not segment.size:
         return NO_TIMESTAMP
-    return time.age_counts_from(segment.load_first_timestamp(), log.stored_ms(segment.base_offset))
+    return time.waits_since(segment.load_first_timestamp(), log.stored_ms(segment.base_offset))
 
 
 def _ends_in_empty_batch(log: PartitionLog, segment: Segment) -> bool:

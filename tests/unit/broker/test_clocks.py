@@ -79,7 +79,7 @@ def test_every_clock_that_disagrees_may_be_right(own, others, disputed):
         (NOW - 50, 55, 55, 55),
         (NOW - 50, 70, 60, 60),
         (NOW + 10 + SKEW_MS_MAX, 20, -SKEW_MS_MAX, -SKEW_MS_MAX),
-        (NOW + 11 + SKEW_MS_MAX, 20, 20, 20),
+        (NOW + 11 + SKEW_MS_MAX, 20, -SKEW_MS_MAX - 1, 20),
         (-1, 20, 20, 20),
         (-1, None, NOW + 1, 0),
     ],
@@ -103,11 +103,13 @@ def test_a_record_is_no_older_than_by_some_clock_or_by_its_true_stay(clocks, tru
     timestamp, stored_ms = NOW - true_stay_ms + client_skew_ms, data.draw(st.none() | st.integers(0, true_stay_ms))
     time = clock_with(own, others).bounds()
     age_ms = time.earliest_ms - time.age_counts_from(timestamp, stored_ms)
-    assert time.earliest_ms - time.idle_since(timestamp, stored_ms) <= min(age_ms, true_stay_ms)
+    idle_ms = time.earliest_ms - time.idle_since(timestamp, stored_ms)
+    assert idle_ms <= true_stay_ms
+    assert idle_ms <= age_ms or timestamp > NOW + own + SKEW_MS_MAX
     # What this machine's clock alone does not allow needs both the true stay and another machine's clock.
     if age_ms > NOW + own - timestamp:
         assert age_ms <= true_stay_ms
-        assert timestamp > NOW + own + SKEW_MS_MAX or age_ms <= NOW + max(others) - timestamp
+        assert age_ms <= NOW + max(others) - timestamp
 
 
 @given(CLOCKS, CLOCKS)
