@@ -14,7 +14,6 @@ from broker.coordinator import runtime
 from broker.coordinator.groups.coordinator import GroupCoordinator
 from broker.coordinator.runtime import CoordinatorLogs
 from broker.coordinator.share_state.client import ShareStateClient
-from broker.coordinator.share_state.reminders import remind_leaders
 from broker.coordinator.share_state.shard import ShareStateContext, ShareStateShard
 from broker.metadata.commands import Controller
 from broker.metadata.live_properties import LiveProperties
@@ -23,6 +22,7 @@ from broker.requests.registry import ApiTable
 from broker.share import sessions
 from broker.share.dead_letters import DeadLetterWriter
 from broker.share.partition import ShareServices
+from broker.share.reminders import remind_leaders
 from broker.share.settings import DeliveryDefaults
 from cluster.config.properties import BrokerProperties
 from cluster.metadata.topic_names import SHARE_GROUP_STATE
