@@ -124,7 +124,7 @@ class BrokerCoordinators:
         def build_share_groups() -> "ShareGroups":
             from broker.api.share.setup import ShareGroups
 
-            return ShareGroups(
+            share_groups = ShareGroups(
                 broker_id=config.node_id,
                 properties=properties,
                 groups=self._groups,
@@ -138,6 +138,8 @@ class BrokerCoordinators:
                 access=access,
                 expiry_wall_ms=expiry_wall_ms,
             )
+            spawner.spawn(share_groups.remind_leaders(), "dead-letter-reminders")
+            return share_groups
 
         self._share_groups = LazyShareGroups(build_share_groups)
         peers.serve_privately(self._share_groups.broker_route)

@@ -64,7 +64,7 @@ class ShareGroups:
             commit_timeout_ms=properties.integer("share.coordinator.write.timeout.ms"),
         )
         state = ShareStateClient(peers=peers, images=controller, clock=clock, create_topic=create_topic)
-        spawner.spawn(remind_leaders(self.coordinator, state, clock), "dead-letter-reminders")
+        self.remind_leaders = partial(remind_leaders, self.coordinator, state, clock)
         read_log = partial(read_or_fail, replicas)
         live = LiveProperties(properties, lambda: controller.image.broker_config(broker_id))
         dead_letters = DeadLetterWriter(
