@@ -3,11 +3,13 @@
 from collections.abc import Collection
 from typing import Final
 
+from client.network.metadata import TopicMetadata
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.topic_names import REPLAY_LEDGER
+from cluster.records.record import ControlType, decode_records, parse_end_txn_marker
 from tools.backup.calls import BackupAdmin
 from tools.backup.manifest import BackupError
-from tools.backup.records import CommittedRecords, RecordReader
+from tools.backup.records import RecordReader
 from tools.backup.replay_copy import LEDGER_PARTITION
 from tools.backup.restore import some_of
 
@@ -23,11 +25,11 @@ async def describe_lost_runs(admin: BackupAdmin) -> str | None:
         replays = [name for name in names if name.startswith(TRANSACTIONAL_ID_PREFIX)]
         if not replays:
             return None
-        ledger = (await admin.describe_topics([REPLAY_LEDGER]))[REPLAY_LEDGER]
-        if not isinstance(ledger, KafkaError) and any(each.leader_id < 0 for each in ledger.partitions.values()):
+        ledger = await describe_ledger(admin)
+        if ledger is not None and any(each.leader_id < 0 for each in ledger.partitions.values()):
             # Reading would wait until the timeout, also in `backup --skip-offline`.
             return None
-        lost = await find_lost_runs(admin, replays)
+        lost = await find_lost_runs(admin, replays, ledger)
     except (KafkaError, BackupError):
         return None
     if not lost:
@@ -45,33 +47,52 @@ async def is_first_run(admin: BackupAdmin, transactional_id: str) -> bool:
     return all(each.transactional_id != transactional_id for each in await admin.list_transactions())
 
 
-async def find_lost_runs(admin: BackupAdmin, transactional_ids: Collection[str]) -> dict[str, int | None]:
+async def describe_ledger(admin: BackupAdmin) -> TopicMetadata | None:
+    """Return None if the ledger's topic is missing. Raises KafkaError."""
+    ledger = (await admin.describe_topics([REPLAY_LEDGER]))[REPLAY_LEDGER]
+    if not isinstance(ledger, KafkaError):
+        return ledger
+    if ledger.code is not ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+        raise ledger
+    return None
+
+
+async def find_lost_runs(
+    admin: BackupAdmin, transactional_ids: Collection[str], ledger: TopicMetadata | None
+) -> dict[str, int | None]:
     """Return the ids whose last transaction the ledger lacks, each with its start. Raises BackupError and KafkaError.
 
     The start is None if the loss is not certain: the runs of that id may never have committed a transaction.
     """
-    began_ms, runs = {}, {}
+    runs = {}
     for name, last in (await admin.describe_transactions(transactional_ids)).items():
         if isinstance(last, KafkaError):
             raise last
-        began_ms[name], runs[name] = last.start_time or admin.cluster.clock.wall_ms(), last
-    ledger = (await admin.describe_topics([REPLAY_LEDGER]))[REPLAY_LEDGER]
-    if isinstance(ledger, KafkaError):
-        if ledger.code is not ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-            raise ledger
-        return dict(began_ms)
+        runs[name] = last
+    reached_epochs, committers = ({}, set()) if ledger is None else await _read_producers(admin, ledger)
+    lost: dict[str, int | None] = {}
+    for name, last in runs.items():
+        is_committed = last.state == "CompleteCommit"
+        if ledger is None or (is_committed and reached_epochs.get(last.producer_id, -1) < last.producer_epoch):
+            lost[name] = last.start_time or admin.cluster.clock.wall_ms()
+        elif not is_committed and last.producer_id not in committers:
+            lost[name] = None
+    return lost
+
+
+async def _read_producers(admin: BackupAdmin, ledger: TopicMetadata) -> tuple[dict[int, int], set[int]]:
+    """Return the epoch that each producer has reached, and the producers that have committed an entry."""
     # Compaction keeps the last committed transaction, which has the newest entries of the topic.
-    reached_epochs, committers, committed = {}, set(), CommittedRecords()
+    reached_epochs, writers, committers = {}, set(), set()
     async for batches, header, position in RecordReader(admin, LEDGER_PARTITION, ledger.topic_id).batches():
         # The commit of a batch raises the epoch by at most one (KIP-890).
         reached_epochs[header.producer_id] = header.producer_epoch + (not header.is_control)
+        if header.record_count and not header.is_control:
+            writers.add(header.producer_id)
         # A killed run leaves its marker, or aborted records, also in a ledger that was created again.
-        if committed.add(batches, header, position):
-            committers.add(header.producer_id)
-    lost: dict[str, int | None] = {}
-    for name, last in runs.items():
-        if last.state == "CompleteCommit" and reached_epochs.get(last.producer_id, -1) < last.producer_epoch:
-            lost[name] = began_ms[name]
-        elif last.state != "CompleteCommit" and last.producer_id not in committers:
-            lost[name] = None
-    return lost
+        elif header.record_count and header.producer_id in writers:
+            writers.remove(header.producer_id)
+            marker = parse_end_txn_marker(list(decode_records(batches, header, position)))
+            if marker is not None and marker.control_type is ControlType.COMMIT:
+                committers.add(header.producer_id)
+    return reached_epochs, committers

@@ -29,7 +29,7 @@ from tools.backup.replay_copy import create_ledger
 from tools.backup.replay_entries import LOST_UNTIL, UNTRANSLATED
 from tools.positions import Beginning, Position
 from tools.replay.dead_letters import DeadLetter, dead_letter_of
-from tools.replay.last_run import TRANSACTIONAL_ID_PREFIX, find_lost_runs, is_first_run
+from tools.replay.last_run import TRANSACTIONAL_ID_PREFIX, describe_ledger, find_lost_runs, is_first_run
 from tools.replay.ledger import (
     LEDGER_TOPIC,
     REDRIVE_GROUP_PREFIX,
@@ -360,7 +360,7 @@ class Replay:
             if await is_first_run(self._admin, transactional_id):
                 # No copy has the transactional ids, whereas they outlast a topic that is created again.
                 self._facts = {UNTRANSLATED: 1} if self._surveyed.has_untranslated_namesake else {}
-            elif lost := await find_lost_runs(self._admin, [transactional_id]):
+            elif lost := await find_lost_runs(self._admin, [transactional_id], await describe_ledger(self._admin)):
                 if (until_ms := lost[transactional_id]) is not None:
                     self._facts = {LOST_UNTIL: until_ms}
                 else:

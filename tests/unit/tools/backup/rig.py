@@ -106,7 +106,7 @@ class Rig(BackupAdmin):
         return [SimpleNamespace(transactional_id=each) for each in self.transactional_ids]
 
     async def describe_transactions(self, names):
-        return dict.fromkeys(names, SimpleNamespace(start_time=1))
+        return dict.fromkeys(names, SimpleNamespace(state="CompleteCommit", start_time=1))
 
     async def list_groups(self):
         return []
