@@ -134,6 +134,13 @@ def test_beside_a_registry_in_use_only_topics_without_a_clash_are_switched(pair)
     with Producer(pair.old.config) as producer:
         producer.send("failed", b"\0\0\0\0\2\2").result()
     assert "id 2 of orders-value is another schema" in pair.refusal("--topic", "failed")
+    pair.old.fill("buried")
+    with Producer(pair.old.config) as producer:
+        for values in ([b"x" * 1000] * 200, [b"\0\0\0\0\2\2"], [b"x" * 1000] * 200):
+            for value in values:
+                producer.send("buried", value, partition=0)
+            producer.flush()
+    assert "id 2 of orders-value is another schema" in pair.refusal("--topic", "buried")
     switch = commands_of("The steps")[-1]
     assert "the two registries differ in id 2" in pair.run(f"{switch} --topic shared")
     pair.run(f"{switch} --exclude-topic _schemas --skip-schemas")

@@ -1,4 +1,4 @@
-"""Samples the schema ids in a topic's records. A dead-letter topic has the ids of other topics, and no subject."""
+"""Finds the schema ids in a topic's records. A dead-letter topic has the ids of other topics, and no subject."""
 
 from typing import Final
 
@@ -6,10 +6,12 @@ from client.offsets import EARLIEST, LATEST
 from client.schemas.records.wire import split_id
 from cluster.ids import TopicPartition, Uuid
 from cluster.metadata.image import TopicImage
-from cluster.records.batch import iterate_batches
+from cluster.records.batch import BatchHeader, iterate_batches
 from cluster.records.record import decode_records
+from cluster.seams import Buffer
 from tools.backup.calls import BackupAdmin
 from tools.backup.fetched_batches import whole_batches
+from tools.backup.records import RecordReader
 
 _SAMPLE_BYTES: Final = 64 * 1024
 _LAST_OFFSETS: Final = 100
@@ -20,7 +22,7 @@ class UsedIds:
         self._admin = admin
         self._sampled: dict[Uuid, dict[TopicPartition, set[str]]] = {}
 
-    async def of(self, topic: TopicImage) -> set[str]:
+    async def sample(self, topic: TopicImage) -> set[str]:
         """Sample both ends of each partition, once it has records. Raises BackupError and KafkaError."""
         sampled = self._sampled.setdefault(topic.topic_id, {})
         keys = sorted({TopicPartition(topic.name, number) for number in range(len(topic.partitions))} - sampled.keys())
@@ -32,13 +34,25 @@ class UsedIds:
                     sampled[key] = {each for at in offsets for each in await self._ids_at(key, topic.topic_id, at)}
         return set().union(*sampled.values())
 
+    async def search(self, topic: TopicImage) -> set[str]:
+        """Read all records. Raises BackupError and KafkaError."""
+        ids = set[str]()
+        for number in range(len(topic.partitions)):
+            async for batch in RecordReader(self._admin, TopicPartition(topic.name, number), topic.topic_id).batches():
+                ids |= _ids_in(*batch)
+        return ids
+
     async def _ids_at(self, key: TopicPartition, topic_id: Uuid, offset: int) -> set[str]:
         batches = whole_batches(key, await self._admin.fetch_batches(key, topic_id, offset, -1, _SAMPLE_BYTES))
-        return {
-            str(parts[0])
-            for position, header in iterate_batches(batches)
-            if header.record_count and not header.is_control
-            for record in decode_records(batches, header, position)
-            for field, data in (("key", record.key), ("value", record.value))
-            if data is not None and (parts := split_id(data, field, record.headers))
-        }
+        return {each for position, header in iterate_batches(batches) for each in _ids_in(batches, header, position)}
+
+
+def _ids_in(batches: Buffer, header: BatchHeader, position: int) -> set[str]:
+    if header.is_control or not header.record_count:
+        return set()
+    return {
+        str(parts[0])
+        for record in decode_records(batches, header, position)
+        for field, data in (("key", record.key), ("value", record.value))
+        if data is not None and (parts := split_id(data, field, record.headers))
+    }
