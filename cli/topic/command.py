@@ -203,6 +203,7 @@ def delete(names: tuple[str, ...], yes: bool, target: Target) -> None:
             raise click.UsageError(f"{loss}; pass --yes to confirm")
         click.confirm(f"{loss}. Delete it?", abort=True)
     failures.run(run.delete(target, names))
+    _warn_of_lost_replays(names)
 
 
 @topic.command()
@@ -220,6 +221,13 @@ def clear(names: tuple[str, ...], target: Target) -> None:
         if name in _INTERNAL:
             raise click.UsageError(f"{name} holds {_INTERNAL[name]}")
     failures.run(for_tests.clear(target, names))
+    _warn_of_lost_replays(names)
+
+
+def _warn_of_lost_replays(names: tuple[str, ...]) -> None:
+    if "_blumfeld_replays" in names:
+        effect = "a replay may now send those records again -> preview it, and choose its records with filters"
+        click.echo(f"warning: _blumfeld_replays noted what was sent; {effect}", err=True)
 
 
 @topic.command()

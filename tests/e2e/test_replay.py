@@ -266,7 +266,7 @@ def test_a_ledger_that_lacks_a_run_is_named_although_another_topic_was_replayed_
         if has_failed:
             assert run("replay dlq.jobs --pipe false --send").returncode == 1
         assert (is_named_by_a_backup(), "_blumfeld_replays" in run("replay dlq.jobs").stderr) == (False, False)
-        assert run(f"topic {loss} _blumfeld_replays").returncode == 0
+        assert "may now send those records again" in run(f"topic {loss} _blumfeld_replays").stderr
         assert run("replay dlq.other --send").returncode == 0
         is_named, warnings = is_named_by_a_backup(), run("replay dlq.jobs --send").stderr
         assert (is_named, ("lacks the last run" if has_failed else "--in-doubt") in warnings) == (True, True)

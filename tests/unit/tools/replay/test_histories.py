@@ -11,15 +11,17 @@ from cli.failures import CommandFailed
 from cli.group import redriving
 from cli.records import run_replay
 from client.consumer.consumer import Consumer
+from client.producer.producer import Producer
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, format_uuid
 from cluster.records.record import NewRecord, build_batch
+from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.unit.client.fake_cluster import FakeLog
 from tests.unit.client.fake_groups import FakeGroup
 from tests.unit.tools.console.scanning import fake_session
 from tools.console.app import ROUTES
 from tools.http.arguments import Arguments, BadRequest
-from tools.replay.ledger import LEDGER_TOPIC, Ledger
+from tools.replay.ledger import LEDGER_TOPIC, Ledger, end_other_runs
 from tools.replay.replay import Choice
 from tools.search.selection import Selection
 
@@ -195,6 +197,29 @@ def test_a_ledger_that_retention_can_empty_or_has_emptied_is_reported(world, cap
             it.ledger().logs[0].start = it.ledger().logs[0].end
             await it.replay()
             assert "may have been sent before" in capsys.readouterr().err
+
+    asyncio.run(main())
+
+
+@known_fault
+@pytest.mark.long
+@pytest.mark.parametrize("last_run", ["failed", "unknown"])
+def test_no_record_is_sent_twice_after_a_loss_of_the_ledger(world, last_run):
+    async def main():
+        async with world() as it:
+            it.write(1)
+            await it.replay()
+            assert it.copies() == {b"1": 1}
+            if last_run == "failed":
+                settings = {"bootstrap_servers": it.fake.bootstrap_servers, "transactional_id": "blumfeld-replay.dlq"}
+                async with Producer(**settings) as producer:
+                    await end_other_runs(producer)
+            else:
+                # As after a week, and in a copy of the cluster.
+                it.fake.transactions.known.clear()
+            it.ledger().logs[0].start = it.ledger().logs[0].end
+            await it.replay()
+            assert it.copies() == {b"1": 1}, KNOWN_FAULT
 
     asyncio.run(main())
 
