@@ -100,9 +100,9 @@ def parse(schema_type: str, text: str, imports: Mapping[str, str] | None = None,
 
 
 def outline(schema_type: str, text: str) -> str:
-    """Return a value that all texts with one fingerprint share. It is quick, and needs no imports.
+    """Return a value that all texts with one fingerprint and the same imports share. It is quick.
 
-    Each name that the value has between spaces occurs in all these texts.
+    Each name that the value has between spaces occurs in all these texts. Writing an import inline only adds words.
     """
     return str(_module(schema_type).outline(text))
 

@@ -6,7 +6,7 @@ sequence once, so a decision on an outdated state never enters the log. See docs
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import Any, Final
 
 from client.consumer.record_reader import read_records
@@ -16,6 +16,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.records.batch import checksum_matches, iterate_batches
 from cluster.seams import Buffer
+from node.registry.errors import Code, RegistryError
 from node.registry.records import Change, Record
 from node.registry.state import State
 from node.registry.topic import PRODUCER_ID, End, Topic
@@ -29,6 +30,10 @@ _RETRIABLE: Final = TRANSIENT_OR_UNKNOWN_TOPIC | {
     ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
     ErrorCode.DUPLICATE_SEQUENCE_NUMBER,
 }
+_OUTDATED: Final = (
+    "the change at offset %d of %s was decided on an outdated state, and may have replaced a version -> check that "
+    "record's subject, upgrade all registries, and keep connections.max.idle.ms far below producer.id.expiration.ms"
+)
 
 
 class Store:
@@ -41,7 +46,10 @@ class Store:
         #: The next offset to read, and the leader epoch of the batch before it.
         self._offset, self._epoch = 0, -1
         self._next_sequence = 0
-        #: The first batch of any instance that was read since the last decision.
+        #: The end of the topic when the reading began at offset 0, and whether the reading has reached an end since.
+        self._first_end_offset: int | None = None
+        self._is_loaded = False
+        #: The first batch of any instance that was read since the last commit began.
         self._next_batch: list[Record] | None = None
         self._is_topic_checked = False
         self._reads_started = self._reads_finished = 0
@@ -56,32 +64,50 @@ class Store:
                 await self.topic.cluster.retrying(lambda: self._read_to_end(deadline), deadline, _RETRIABLE)
                 self._reads_finished = self._reads_started
 
-    async def change(self, decide: Callable[[State], Change], deadline: Deadline) -> Any:
-        """Commit a decision and return its result. If another instance was faster, decide again on the new state."""
+    async def change(self, decide: Callable[[State], Awaitable[Change]], deadline: Deadline) -> Any:
+        """Commit a decision and return its result. If another change was faster, decide again on the new state."""
+        # Other changes do not wait for the first decision, which may take long.
+        revision, change = await self._decide(decide, deadline)
+        if not change.records:
+            return change.result
         async with self._writing:
             while deadline.remaining_ms():
-                result, records = decide(self.state)
-                if not records:
-                    return result
-                if self._end is None:
+                if revision is not self.state.revision:
+                    revision, change = await self._decide(decide, deadline)
+                    if not change.records:
+                        return change.result
+                elif self._end is None:
                     await self.topic.create()
                     await self.catch_up(deadline)
                 elif not self._is_topic_checked:
                     await self.topic.check_compacted()
                     self._is_topic_checked = True
-                elif await self._commit(list(records), deadline):
-                    return result
+                elif await self._commit(list(change.records), deadline):
+                    return change.result
         raise failure(ErrorCode.REQUEST_TIMED_OUT, self.topic.name, "other changes came first")
+
+    async def _decide(self, decide: Callable[[State], Awaitable[Change]], deadline: Deadline) -> tuple[object, Change]:
+        if not self._is_loaded:
+            await self.catch_up(deadline)
+        return self.state.revision, await decide(self.state)
 
     async def _commit(self, records: list[Record], deadline: Deadline) -> bool:
         """Return whether `records` became the next batch. Only the log tells: a duplicate is acknowledged too."""
         state, sequence, self._next_batch = self.state, self._next_sequence, None
+        is_sent = False
 
         async def attempt() -> bool:
+            nonlocal is_sent
             error: KafkaError = failure(ErrorCode.OFFSET_NOT_AVAILABLE, self.topic.name)
-            if self.state is state and self._end is not None:
+            if self.state is state and (end := self._end) is not None:
                 try:
-                    await self.topic.append(self._end, records, sequence)
+                    # A broker that has forgotten the producer accepts any sequence. So connect, read, and only then
+                    # send: in a pause after the read, the broker closes the idle connection before it forgets.
+                    connection = await self.topic.connection_for_writes(end)
+                    await self.catch_up(deadline)
+                    if self.state is state and self._next_batch is None:
+                        is_sent = True
+                        await self.topic.append(connection, end, records, sequence)
                 except KafkaError as refusal:
                     if refusal.code not in _RETRIABLE:
                         raise
@@ -89,6 +115,9 @@ class Store:
             await self.catch_up(deadline)
             if self.state is state and self._next_batch is None:
                 raise error
+            if is_sent and self.state is not state:
+                # Deciding again could apply the change twice, and so delete two "latest" versions.
+                raise RegistryError(Code.TIMEOUT, "The topic had to be read again; the change may have taken effect")
             return self.state is state and self._next_batch == records
 
         return await self.topic.cluster.retrying(attempt, deadline, _RETRIABLE)
@@ -99,6 +128,8 @@ class Store:
             self._start_again("was deleted")
         self._end = end
         while end is not None and self._offset != end.offset:
+            if self._first_end_offset is None:
+                self._first_end_offset = end.offset
             data = await self.topic.fetch(end, self._offset, self._epoch)
             if data.error_code == ErrorCode.OFFSET_OUT_OF_RANGE and self._offset == 0:
                 raise failure(data.error_code, self.topic.name, "its first records were deleted: restore a backup")
@@ -109,9 +140,24 @@ class Store:
             if data.error_code:
                 raise failure(data.error_code, self.topic.name)
             assert isinstance(data.records, bytes | bytearray | memoryview | None), "decoded records are one buffer"
+            if self._lacks_records(data.records or b"", self._first_end_offset, end.offset):
+                self._start_again("was compacted before this instance read it", logging.INFO)
+                # The retry asks for the end again, since compaction may have passed `end` too.
+                raise failure(ErrorCode.OFFSET_NOT_AVAILABLE, self.topic.name)
             self._replay(data.records or b"")
             if not data.records or self._offset > end.offset:
-                return
+                break
+        self._is_loaded = True
+
+    def _lacks_records(self, batches: Buffer, first_end_offset: int, end_offset: int) -> bool:
+        """Return whether compaction has removed a record that is newer than the first read. It may be a tombstone."""
+        expected = max(self._offset, first_end_offset)
+        for _, header in iterate_batches(batches):
+            if header.next_offset > expected:
+                if header.record_count < header.next_offset - expected:
+                    return True
+                expected = header.next_offset
+        return not batches and expected < end_offset
 
     def _replay(self, batches: Buffer) -> None:
         for position, header in iterate_batches(batches):
@@ -124,11 +170,14 @@ class Store:
                 if each.offset >= self._offset and (reason := self.state.replay(record, each.timestamp)):
                     log.warning("the record at offset %d of %s is skipped: %s", each.offset, self.topic.name, reason)
             if header.producer_id == PRODUCER_ID:
+                if header.base_sequence < self._next_sequence:
+                    log.error(_OUTDATED, header.base_offset, self.topic.name)
                 self._next_sequence = header.last_sequence + 1
                 self._next_batch = records if self._next_batch is None else self._next_batch
             self._offset, self._epoch = header.next_offset, header.leader_epoch
 
-    def _start_again(self, cause: str) -> None:
-        log.error("the topic %s %s: the registry forgets its schemas and reads the topic again", self.topic.name, cause)
+    def _start_again(self, cause: str, level: int = logging.ERROR) -> None:
+        log.log(level, "the topic %s %s: the registry forgets its schemas and reads them again", self.topic.name, cause)
         self.state = State(self.state.default_compatibility)
         self._offset, self._epoch, self._next_sequence, self._is_topic_checked = 0, -1, 0, False
+        self._first_end_offset, self._is_loaded = None, False

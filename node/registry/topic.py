@@ -1,7 +1,6 @@
 """The requests to the one partition that holds the registry's state. All methods raise KafkaError, and never retry."""
 
 import asyncio
-import time
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final, NamedTuple
@@ -9,6 +8,7 @@ from typing import Final, NamedTuple
 from client.admin.admin import Admin, ConfigResource, NewTopic, ResourceType
 from client.errors import failure
 from client.network.client import Channel, Cluster
+from client.network.connection import Connection
 from client.network.retry import Deadline
 from client.offsets import LATEST
 from cluster.errors import ErrorCode, KafkaError
@@ -84,16 +84,18 @@ class Topic:
             raise failure(response.error_code, self.name)
         return response.responses[0].partitions[0]
 
-    async def append(self, end: End, records: Sequence[Record], sequence: int) -> None:
+    async def connection_for_writes(self, end: End) -> Connection:
+        """A write waits for the followers, so it must not delay reads on the main connection."""
+        return await self.cluster.connection(end.leader_id, Channel.FETCH)
+
+    async def append(self, connection: Connection, end: End, records: Sequence[Record], sequence: int) -> None:
         """Offer a batch. If another instance has used the sequence, the broker drops the batch, maybe in silence."""
-        now_ms = time.time_ns() // 1_000_000
+        now_ms = self.cluster.clock.wall_ms()
         stamped = [NewRecord(key, value, now_ms) for key, value in records]
         batch = build_batch(stamped, producer_id=PRODUCER_ID, producer_epoch=0, base_sequence=sequence)
         partition = PartitionProduceData(index=0, records=batch)
         data = TopicProduceData(name=self.name, topic_id=end.topic_id, partition_data=[partition])
         request = ProduceRequest(transactional_id=None, acks=-1, timeout_ms=_REQUEST_TIMEOUT_MS, topic_data=[data])
-        # The request waits for the followers, so it must not delay reads on the main connection.
-        connection = await self.cluster.connection(end.leader_id, Channel.FETCH)
         result = (await connection.call(request, timeout_ms=_REQUEST_TIMEOUT_MS)).responses[0].partition_responses[0]
         if result.error_code == ErrorCode.POLICY_VIOLATION:
             cause = result.error_message or f"{self.name} takes no writes"

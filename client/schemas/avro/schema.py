@@ -3,7 +3,7 @@
 import json
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from typing import Self
+from typing import Any, Self
 
 from client.schemas.avro.compatibility import incompatibilities
 from client.schemas.avro.parser import Parser
@@ -58,11 +58,27 @@ def links(text: str) -> Links:
 
 
 def outline(text: str) -> str:
-    """Return the names of a record's own fields."""
+    """Return the fields' names, the symbols and the docs of the types that the text defines."""
     try:
-        return " ".join(field["name"] for field in json.loads(text)["fields"])
-    except (ValueError, TypeError, KeyError, RecursionError):
+        return " ".join(sorted(_words(json.loads(text))))
+    except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
         return ""
+
+
+def _words(node: Any) -> Iterator[str]:
+    match node:
+        case list():
+            for member in node:
+                yield from _words(member)
+        case {"type": "array", "items": inner} | {"type": "map", "values": inner}:
+            yield from _words(inner)
+        case {"type": "enum", "symbols": symbols}:
+            yield from symbols
+        case {"type": "record" | "error", "fields": fields}:
+            yield from (json.dumps(each["doc"]) for each in (node, *fields) if isinstance(each.get("doc"), str))
+            for field in fields:
+                yield field["name"]
+                yield from _words(field["type"])
 
 
 @contextmanager

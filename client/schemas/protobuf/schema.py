@@ -19,10 +19,13 @@ from client.schemas.protobuf.parser import parse_file
 from client.schemas.protobuf.printer import print_file
 from client.schemas.protobuf.tokens import ENTRY_COMMENT
 
-#: Matches a whole string or comment, or captures the name before a field's or an enum value's number.
-_NUMBERED_NAME: Final = re.compile(
+#: Matches a whole string or comment, or captures the name before a field's or an enum value's number, or else the
+#: name that an option gives to the generated code.
+_NAME: Final = re.compile(
     r""""(?:[^"\\\n]++|\\.)*+"?|'(?:[^'\\\n]++|\\.)*+'?|//.*|/\*(?s:.*?)(?:\*/|\Z)"""
     r"|(?<![\w.])(\w++)\s*+=\s*+-?\d\w*+\s*+[;\[{]"
+    r"""|\boption\s++(?:java_package|java_outer_classname|go_package|csharp_namespace)\s*+=\s*+["']([\w./;-]*+)"""
+    r"""(?:[^"'\\\n]++|\\.)*+["']"""
 )
 
 
@@ -36,8 +39,8 @@ def links(text: str) -> Links:
 
 
 def outline(text: str) -> str:
-    """Return the names of the fields and enum values, without those that the entry message of a map has."""
-    return " ".join(sorted(set(_NUMBERED_NAME.findall(text)) - {"", "key", "value"}))
+    """Return the names of fields, enum values and generated code, without those that the entry of a map has."""
+    return " ".join(sorted(set(map("".join, _NAME.findall(text))) - {"", "key", "value"}))
 
 
 class ProtobufSchema:

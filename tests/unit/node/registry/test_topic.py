@@ -6,15 +6,13 @@ from types import SimpleNamespace
 import pytest
 
 from cluster.errors import ErrorCode
+from cluster.host.clock import SystemClock
 from node.registry.errors import RegistryError
 from node.registry.records import Record
 from node.registry.topic import End, Topic
 
 
-class ClusterWithCopy:
-    async def connection(self, node_id, channel):
-        return self
-
+class ConnectionToCopy:
     async def call(self, request, timeout_ms):
         result = SimpleNamespace(
             error_code=ErrorCode.POLICY_VIOLATION, error_message="_schemas is a read-only mirrored topic"
@@ -23,7 +21,7 @@ class ClusterWithCopy:
 
 
 def test_a_change_of_a_read_only_copy_is_refused_with_cause_and_cure():
-    topic = Topic(ClusterWithCopy(), "_schemas")
+    topic = Topic(SimpleNamespace(clock=SystemClock()), "_schemas")
     with pytest.raises(RegistryError, match=r"read-only mirrored topic.*source cluster's registry") as refusal:
-        asyncio.run(topic.append(End(bytes(16), 1, 0, 0), [Record(b"key", None)], 0))
+        asyncio.run(topic.append(ConnectionToCopy(), End(bytes(16), 1, 0, 0), [Record(b"key", None)], 0))
     assert refusal.value.status == 422

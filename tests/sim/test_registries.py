@@ -1,0 +1,47 @@
+"""An id or a version that a schema registry has acknowledged never changes its meaning."""
+
+import os
+
+import pytest
+
+from node.registry import computing
+from node.registry.state import State
+from node.registry.store import Store
+from tests.levels import ALL, LEVEL_VARIABLE
+from tests.sim.applications.planted import Fault
+from tests.sim.registries import Registries
+
+IS_ALL = os.environ.get(LEVEL_VARIABLE) == ALL
+FAULTS = [
+    Fault(
+        "a write does not read after it has connected",
+        Store._commit,
+        "writes(end)\n                    await self.catch_up(deadline)",
+        "writes(end)",
+    ),
+    Fault("a missed tombstone goes unnoticed", Store._read_to_end, "if self._lacks_", "if False and self._lacks_"),
+    Fault("any batch counts as the own one", Store._commit, " and self._next_batch == records", ""),
+    Fault("an id is given out again", State._note_id, "max(id, self.highest_ids.get(context, 0))", "id"),
+]
+
+
+@pytest.fixture(autouse=True)
+def without_child_processes(monkeypatch):
+    monkeypatch.setattr(computing, "_TURN_S_MAX", 3600)
+
+
+def run(*seeds):
+    for seed in seeds:
+        registries = Registries(seed)
+        registries.run(registries.story)
+
+
+@pytest.mark.parametrize("seed", range(24 if IS_ALL else 8))
+def test_an_acknowledged_id_or_version_keeps_its_meaning(seed):
+    run(seed)
+
+
+@pytest.mark.parametrize("fault", FAULTS, ids=lambda fault: fault.name)
+def test_a_fault_that_is_planted_in_the_registry_is_found(fault):
+    with fault.planted(), pytest.raises(AssertionError, match=r"^registry: "):
+        run(*range(1, 24, 2))
