@@ -54,12 +54,13 @@ def _rows_prefix(size: int) -> bytes:
 
 
 def _encode_leader(message: LeaderFrame | None, rows: list[LeaderRow]) -> bytes:
+    if message is not None:
+        fields = with_rows(message, rows).SerializeToString()
+        return b"%b%c%b" % (fields, _BATCHES, encode_uvarint(sum(message.lengths)))
     pieces, size = [], 0
     for handle, high_watermark, log_start, length in rows:
         pieces.append(LEADER_ROW.pack(handle, high_watermark, log_start, length))
         size += length
-    if message is not None:
-        return b"%b%c%b" % (with_rows(message, rows).SerializeToString(), _BATCHES, encode_uvarint(size))
     packed = b"".join(pieces)
     return b"%b%b%c%b" % (_rows_prefix(len(packed)), packed, _BATCHES, encode_uvarint(size))
 

@@ -5,6 +5,7 @@ Every batch takes this path, whether it is appended at once or after its transac
 
 from typing import Protocol
 
+from broker.api.produce.batch_order import BatchOrder
 from broker.api.produce.pending_produce import PendingProduce
 from broker.api.produce.verification_queue import MarkerTarget
 from broker.log.append.validator import AppendOrigin, RecordsRejected
@@ -34,8 +35,9 @@ class AppendTarget(ReplicaLookup, MarkerTarget, Protocol):
 
 
 class Appender:
-    def __init__(self, replicas: AppendTarget, clock: Clock) -> None:
+    def __init__(self, replicas: AppendTarget, order: BatchOrder, clock: Clock) -> None:
         self._replicas = replicas
+        self._order = order
         self._clock = clock
 
     def append(
@@ -63,6 +65,7 @@ class Appender:
             if origin is not AppendOrigin.BURST and error.code is not ErrorCode.NOT_LEADER_OR_FOLLOWER:
                 traffic.produce_requests += 1
                 traffic.failed_produce_requests += 1
+                self._order.on_failed(partition, records, error.code)
             raise
         traffic.produce_requests += 1
         if not is_duplicate:

@@ -72,8 +72,8 @@ class ProduceApi:
         self._replicas = replicas
         self._images = images
         self._clock = clock
-        self._appender = Appender(replicas, clock)
         self._order = BatchOrder()
+        self._appender = Appender(replicas, self._order, clock)
         self._verification = VerificationQueue(txn_verifier, replicas, clock)
 
     @serves(PRODUCE, "3-13", advertised_from=0)
@@ -140,14 +140,9 @@ class ProduceApi:
             if ahead is not None and pending is not None and not is_burst:
                 self._order.check(partition, ahead, pending.context)
             origin = AppendOrigin.BURST if is_burst else AppendOrigin.CLIENT
-            try:
-                self._appender.append(
-                    partition, records, acks, pending, response, origin=origin, transaction_verified=False
-                )
-            except KafkaError as failure:
-                if not is_burst:
-                    self._order.on_failed(partition, records, failure.code)
-                raise
+            self._appender.append(
+                partition, records, acks, pending, response, origin=origin, transaction_verified=False
+            )
             if is_burst:
                 partition.traffic.produce_requests += cast(BurstBatches, data.records).request_count - 1
         except KafkaError as error:
