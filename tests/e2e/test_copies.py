@@ -138,6 +138,8 @@ def test_every_command_is_compared_or_has_a_reason():
 
 
 class Lab:
+    uncompared = UNCOMPARED
+
     def __init__(self, cluster, store):
         self.cluster, self.store, self.schema = cluster, store, store.parent / "schema.avsc"
 
@@ -163,7 +165,7 @@ class Lab:
             code, output, errors = self.ask(line)
             assert code != click.UsageError.exit_code, f"{line}: {errors}"
             if "--format json" in line:
-                output = json.dumps(json.loads(output, object_hook=compared_fields))
+                output = json.dumps(json.loads(output, object_hook=self._compared_fields))
             # Partitions have no common order, and the mirror's own topic and group widen the tables.
             lines = (output + errors).replace(self.cluster.bootstrap, "").splitlines()
             found[line] = code, sorted(" ".join(it.split()) for it in lines if not re.search("blumfeld.mirror", it))
@@ -171,9 +173,8 @@ class Lab:
             configs = admin.describe_configs([ConfigResource(ResourceType.TOPIC, name) for name in TOPICS])
         return found | {f"{it.name} of {topic.name}": it.value for topic, entries in configs.items() for it in entries}
 
-
-def compared_fields(fields):
-    return {name: value for name, value in fields.items() if name not in UNCOMPARED}
+    def _compared_fields(self, fields):
+        return {name: value for name, value in fields.items() if name not in self.uncompared}
 
 
 @contextmanager

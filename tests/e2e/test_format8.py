@@ -6,7 +6,7 @@ Never regenerate it: add another directory for another format.
 
 from tests.e2e.harness import blumfeld
 from tests.e2e.stored import append, numbered, read, run_command, stored_cluster
-from tests.e2e.test_upgrade import extract
+from tests.releases import extract
 
 
 def test_the_records_are_there_and_the_deletion_can_be_undone(tmp_path):

@@ -7,7 +7,7 @@ it: add another directory for another format.
 
 from tests.e2e.harness import blumfeld, check_logs
 from tests.e2e.stored import append, numbered, read, run_command, stored_cluster
-from tests.e2e.test_upgrade import OLD_CODE_MARK, extract
+from tests.releases import OLD_CODE_MARK, extract
 
 READERS = (
     *(("--group", name, "-X", f"group.protocol={name}") for name in ("classic", "consumer")),

@@ -22,8 +22,8 @@ from tests.e2e.journals import journal_of_configs, random_journal
 from tests.e2e.secured import lay_out
 from tests.e2e.test_testing_page import run
 from tests.e2e.test_voters import served_nodes
+from tests.releases import LAST_RELEASE, OLD_CODE_MARK, extract
 
-LAST_RELEASE = "73d47057"
 #: The last release with earlier rules of the controllers, and whose brokers do not exchange their settings.
 FORMAT_6_RELEASE = "7c1be59"
 #: The release that introduced data format 3.
@@ -33,27 +33,12 @@ STATIC_VOTERS_RELEASE = "a4c0d31"
 (UPGRADE_NODE,) = re.findall(
     r"```sh\n(.*?)```", (Path(__file__).parents[2] / "docs/upgrading.md").read_text(), re.DOTALL
 )
-OLD_CODE_MARK = "an earlier release runs"
 #: The inter-broker listener requires SASL, but the brokers have no credentials for it.
 NO_BROKER_CREDENTIALS = {
     "inter.broker.listener.name": "USERS",
     "security.inter.broker.protocol": "PLAINTEXT",
     "sasl.enabled.mechanisms": "SCRAM-SHA-512",
 }
-
-
-def extract(release, directory):
-    """Write the source code of `release` into `directory`. Its brokers log OLD_CODE_MARK."""
-    archive = subprocess.run(
-        ["git", "archive", release, "--", ".", ":!tests"], cwd=Path(__file__).parents[2], capture_output=True
-    )
-    if archive.returncode:
-        pytest.skip(f"this checkout does not have commit {release}")
-    directory.mkdir(parents=True, exist_ok=True)
-    subprocess.run(["tar", "-xf", "-"], cwd=directory, input=archive.stdout, check=True)
-    with (directory / "broker" / "server.py").open("a") as source:
-        source.write(f"print({OLD_CODE_MARK!r}, flush=True)\n")
-    return directory
 
 
 @pytest.mark.parametrize(

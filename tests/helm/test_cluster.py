@@ -14,9 +14,9 @@ from contextlib import contextmanager
 import pytest
 
 from tests.e2e.harness import wait_for
-from tests.e2e.test_upgrade import LAST_RELEASE
 from tests.helm.control_plane import control_plane
 from tests.helm.pods import ROOT, Pods, shell
+from tests.releases import LAST_RELEASE
 
 pytestmark = pytest.mark.skipif("HELM_TEST_NAMESPACES" not in os.environ, reason="run it with: make helm")
 

@@ -1,0 +1,26 @@
+"""The files of earlier releases, from the repository's history."""
+
+import subprocess
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).parents[1]
+LAST_RELEASE = "73d47057"
+OLD_CODE_MARK = "an earlier release runs"
+
+
+def unpack(release, directory, *pathspecs):
+    archive = subprocess.run(["git", "archive", release, "--", *pathspecs], cwd=ROOT, capture_output=True)
+    if archive.returncode:
+        pytest.skip(f"this checkout does not have commit {release}")
+    directory.mkdir(parents=True, exist_ok=True)
+    subprocess.run(["tar", "-xf", "-"], cwd=directory, input=archive.stdout, check=True)
+
+
+def extract(release, directory):
+    """Write the source code of `release` into `directory`. Its brokers log OLD_CODE_MARK."""
+    unpack(release, directory, ".", ":!tests")
+    with (directory / "broker" / "server.py").open("a") as source:
+        source.write(f"print({OLD_CODE_MARK!r}, flush=True)\n")
+    return directory

@@ -1,0 +1,38 @@
+"""The last release judges this one: its tests, manual and examples run unchanged against the present source."""
+
+import os
+import subprocess
+import sys
+
+import pytest
+
+from tests.releases import LAST_RELEASE, ROOT, unpack
+
+#: The release's test files that run its manual and its examples, or that check commands, routes and the client.
+FILES = """
+    e2e/test_lost_records e2e/test_operations_page e2e/test_share_groups e2e/test_clusters_for_tests e2e/test_replay
+    e2e/test_first_pages e2e/test_migrating_page e2e/test_security_page e2e/test_servers_page e2e/test_testing_page
+    e2e/test_tiered_page e2e/test_examples e2e/test_typed_examples interop/test_examples e2e/test_mirror
+    e2e/test_application_tests e2e/test_client_applications e2e/test_client_transactions e2e/test_commands
+    e2e/test_console e2e/test_credentials_and_quotas e2e/test_demo e2e/test_monitoring e2e/test_registry
+    e2e/test_request_faults e2e/test_rest_proxy e2e/test_rest_workers e2e/test_schema_records e2e/test_secure_up
+    e2e/test_undo e2e/test_verify
+"""
+
+
+@pytest.fixture(scope="module")
+def checkout(tmp_path_factory):
+    """The release's tests and pages, with links to all other files of this checkout."""
+    directory = tmp_path_factory.mktemp("checkout")
+    unpack(LAST_RELEASE, directory, "tests", "docs", "examples", "README.md", "pyproject.toml")
+    for path in ROOT.iterdir():
+        if not (directory / path.name).exists():
+            (directory / path.name).symlink_to(path)
+    return directory
+
+
+@pytest.mark.parametrize("file", FILES.split())
+def test_the_tests_of_the_last_release_pass(checkout, tmp_path_factory, file):
+    environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
+    command = [sys.executable, "-m", "pytest", f"--basetemp={tmp_path_factory.mktemp('run')}", f"tests/{file}.py"]
+    assert subprocess.run(command, cwd=checkout, env=environment).returncode == 0
