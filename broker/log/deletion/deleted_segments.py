@@ -123,7 +123,7 @@ class DeletedSegments:
         #: Whether there are notes that `SegmentKeeper` has not synced.
         self.has_new_notes = False
         self._unwritten: deque[Note] = deque(maxlen=NOTES_MAX)
-        #: For each partition, the last note in this hour of running time.
+        #: For each partition that still exists, the last note in this hour of running time.
         self._hour = 0
         self._noted: dict[TopicIdPartition, Note] = {}
 
@@ -137,6 +137,8 @@ class DeletedSegments:
             self._noted[note.key] = note
             self._unwritten.append(note)
             self.write_notes()
+        if note.is_topic_deleted:
+            del self._noted[note.key]
 
     def write_notes(self) -> None:
         """The notes wait in memory while no segment is set aside, as on a full disk, and after a failed write."""
