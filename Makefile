@@ -186,7 +186,7 @@ sim: $(VENV)/development $(if $(COMPILED),$(COMPILED_SIM)/ready)
 	@$(if $(COMPILED),cd $(COMPILED_SIM) &&) $(SIMULATE) --jobs $(or $(JOBS),1) $(SIM)
 	@$(if $(HOURS)$(SEED),,$(BIN)/pytest -n $(or $(JOBS),1) tests/sim)
 
-# Each day has seeds and outages of its own, so that the nightly job does not repeat itself. DAY=n repeats a day.
+# Each day has seeds and outages of its own, so that `make test-all` does not repeat itself. DAY=n repeats a day.
 DAY ?= $(shell echo $$(($$(date +%s) / 86400)))
 
 ## simulate the 500 seeds of today; COUNT=n JOBS=n DAY=n

@@ -18,6 +18,8 @@ FILES = """
     e2e/test_request_faults e2e/test_rest_proxy e2e/test_rest_workers e2e/test_schema_records e2e/test_secure_up
     e2e/test_undo e2e/test_verify
 """
+#: Output that the release's pages show, and its present wording. Each has a row in docs/upgrading.md.
+REWORDED = {"docs/lost-records.md": ("the witness is", "the tracked input is")}
 
 
 @pytest.fixture(scope="module")
@@ -25,6 +27,9 @@ def checkout(tmp_path_factory):
     """The release's tests and pages, with links to all other files of this checkout."""
     directory = tmp_path_factory.mktemp("checkout")
     unpack(LAST_RELEASE, directory, "tests", "docs", "examples", "README.md", "pyproject.toml")
+    for page, (former, present) in REWORDED.items():
+        assert f"`{former}`" in (ROOT / "docs/upgrading.md").read_text()
+        (directory / page).write_text((directory / page).read_text().replace(former, present))
     for path in ROOT.iterdir():
         if not (directory / path.name).exists():
             (directory / path.name).symlink_to(path)

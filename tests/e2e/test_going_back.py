@@ -84,7 +84,10 @@ def load_with_readers(lab):
         with consumer:
             consumer.subscribe("load")
             while is_reading:
-                numbers.update(int(record.value) for record in consumer.poll(200))
+                for record in consumer.poll(200):
+                    numbers.add(int(record.value))
+                    if isinstance(consumer, ShareConsumer):
+                        record.accept()
 
     lab.run("topic create load -p 3")
     lab.run("group config queue --set share.auto.offset.reset=earliest")
