@@ -110,7 +110,10 @@ class Progress:
         }
 
     def commit_stored(self) -> PendingCommit:
-        return self._commits.add(self.stored_offsets(), self._fetcher.topic_id)
+        """Leave out a mark beyond the returned records: it is from before a seek, or from a deleted topic."""
+        stored, returned = self.stored_offsets(), self.returned()
+        offsets = {each: mark for each, mark in stored.items() if mark.offset <= returned.get(each, mark).offset}
+        return self._commits.add(offsets, self._fetcher.topic_id)
 
     def commit_returned(self) -> PendingCommit:
         """Begin a commit of the returned records, except those in hand."""

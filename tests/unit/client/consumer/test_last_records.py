@@ -226,6 +226,19 @@ def test_a_mark_ends_with_a_named_commit_a_seek_back_and_its_assignment(change, 
     run(scenario)
 
 
+def test_a_late_mark_of_a_deleted_topic_skips_no_unread_record_of_the_new_topic():
+    async def scenario(fake):
+        async with Consumer(settings(fake, enable_auto_offset_store=False)) as consumer:
+            consumer.assign([A])
+            *_, last = await consumer.poll(10_000)
+            fill(fake.add_topic("orders").logs[0], "new")
+            assert [record.value for record in await consumer.poll(60_000)] == [b"new"]
+            consumer.store_offsets(last)
+        assert committed(fake) is None
+
+    run(scenario)
+
+
 def test_a_mark_that_would_have_no_effect_is_refused():
     config = {"bootstrap.servers": "127.0.0.1:1", "group.id": "billing"}
     with pytest.raises(ConfigError, match=r"enable\.auto\.offset\.store=false"):
