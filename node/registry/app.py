@@ -1,20 +1,19 @@
 """The ASGI application: reads a request, brings the state up to date, and runs the route."""
 
 import asyncio
-import hashlib
 import json
 import logging
+import signal
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from typing import Any, Final
 from urllib.parse import parse_qs, unquote
 
-from client.network.retry import Deadline
 from client.schemas.format import InvalidSchema
+from cluster.diagnostics.rate_limited_log import RateLimitedLog
 from cluster.errors import ErrorCode, KafkaError
+from cluster.host.clock import SystemClock
 from cluster.security.acls import AclOperation
-from node.registry.computing import Computations
-from node.registry.configs import check_writable
 from node.registry.content import Json
 from node.registry.errors import Code, RegistryError
 from node.registry.logins import Logins
@@ -51,7 +50,8 @@ class App:
         self._logins = logins
         self._guard = guard or WebPageGuard()
         self._cache = SchemaCache()
-        self._computations = Computations()
+        self._warnings = RateLimitedLog(log, SystemClock())
+        signal.signal(signal.SIGVTALRM, _interrupt)
 
     async def __call__(
         self, scope: Mapping[str, Any], receive: _Receive, send: Callable[[Any], Awaitable[None]]
@@ -87,6 +87,7 @@ class App:
             body=await _read_body(headers, receive) if route.method in ("POST", "PUT") else {},
             state=store.state,
             cache=self._cache,
+            warn=self._warnings.warn,
             cluster_id=cluster.metadata.cluster_id,
             context=context,
             path=path,
@@ -104,7 +105,7 @@ class App:
             and not call.flag("fetchMaxId")
         ):
             try:
-                return await self._run(route, call)
+                return _run(route, call)
             except RegistryError:
                 pass
         deadline = cluster.deadline()
@@ -114,36 +115,10 @@ class App:
             if route.follows_aliases:
                 call = call.with_alias_resolved()
             if route.action in (Action.READ, Action.READ_BY_ID):
-                return await self._run(route, call)
-            if route.action is Action.LOOK_UP:
-                return await self._look_up(route, call, credentials, deadline)
-            return await self._change(route, call, credentials, deadline)
-
-    async def _look_up(self, route: Route, call: Call, credentials: str, deadline: Deadline) -> Any:
-        result, records = await self._run(route, call)
-        if not records:
-            return result
-        try:
-            check_writable(call.state, call.subject)
-            return await self._change(route, call, credentials, deadline)
-        except RegistryError as error:
-            if error.code not in (Code.FORBIDDEN, Code.NOT_PERMITTED):
-                raise
-            raise RegistryError(
-                Code.NO_SCHEMA,
-                f"Schema not found: its nested messages have other indexes than in version {result['version']}, so "
-                f"the first lookup must store an id for it. {error}",
-            ) from None
-
-    async def _change(self, route: Route, call: Call, credentials: str, deadline: Deadline) -> Any:
-        if self._logins is not None:
-            await self._logins.check(credentials, *_needed_right(route, call))
-        return await self._store.change(lambda state: self._run(route, replace(call, state=state)), deadline)
-
-    async def _run(self, route: Route, call: Call) -> Any:
-        request = repr((call.context, call.path, call.query, call.body, call.accepts_new_fields))
-        key = (route, call.state.revision, hashlib.sha256(request.encode()).digest())
-        return await self._computations.run(lambda: route.respond(call), key, _PROCESSOR_TIME_S_MAX)
+                return _run(route, call)
+            if self._logins is not None:
+                await self._logins.check(credentials, *_needed_right(route, call))
+            return await store.change(lambda state: _run(route, replace(call, state=state)), deadline)
 
 
 def _needed_right(route: Route, call: Call) -> tuple[AclOperation, str | None]:
@@ -155,6 +130,19 @@ def _needed_right(route: Route, call: Call) -> tuple[AclOperation, str | None]:
     if route.action is Action.CONFIGURE:
         return AclOperation.ALTER_CONFIGS, call.scope
     return AclOperation.ALTER_CONFIGS if call.flag("force") else AclOperation.WRITE, call.subject
+
+
+def _run(route: Route, call: Call) -> Any:
+    signal.setitimer(signal.ITIMER_VIRTUAL, _PROCESSOR_TIME_S_MAX)
+    try:
+        return route.respond(call)
+    finally:
+        signal.setitimer(signal.ITIMER_VIRTUAL, 0)
+
+
+def _interrupt(*_: object) -> None:
+    cure = "use smaller schemas, or a level that is not transitive"
+    raise RegistryError(Code.TOO_LARGE, f"The request needs more than {_PROCESSOR_TIME_S_MAX} s to compute: {cure}")
 
 
 async def _read_body(headers: Mapping[str, str], receive: _Receive) -> Json:
@@ -192,8 +180,6 @@ def _as_registry_error(error: Exception) -> RegistryError:
         case KafkaError():
             return RegistryError(Code.STORE_FAILED, f"The registry's topic is unavailable: {error}")
         case TimeoutError():
-            return RegistryError(
-                Code.TIMEOUT, "The cluster or the registry is too slow; a change may still take effect"
-            )
+            return RegistryError(Code.TIMEOUT, "The cluster has not responded in time; a change may still take effect")
     log.error("a request has failed", exc_info=error)
     return RegistryError(Code.INTERNAL, "Internal Server Error: see the registry's log")

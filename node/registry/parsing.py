@@ -54,8 +54,7 @@ class SchemaCache:
         for key, (_, owner) in list(self._schemas.items())[:-_RECENT_COUNT]:
             if owner not in state.entries_by_id:
                 del self._schemas[key]
-        # A parse can be interrupted at any line, so the running total may be wrong.
-        self._size_chars = sum(map(_size_chars, self._schemas))
+                self._size_chars -= _size_chars(key)
         self._prune_at_chars = 2 * self._size_chars + _SPARE_CHARS
 
 

@@ -3,7 +3,7 @@
 Methods raise RegistryError, and InvalidSchema for a text that cannot be parsed or compared.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import Final
 
@@ -23,7 +23,7 @@ from node.registry.content import (
 from node.registry.errors import Code, RegistryError, no_schema
 from node.registry.parsing import SchemaCache, referenced_entry
 from node.registry.queries import LATEST, versions_of
-from node.registry.records import Change, Entry, Record
+from node.registry.records import Change, Entry
 from node.registry.spellings import find_respelling
 from node.registry.state import State
 
@@ -34,31 +34,28 @@ _QUOTED_CHARS_MAX: Final = 10_000
 class Subject:
     """One subject in a state that does not change while this object is in use."""
 
-    def __init__(self, state: State, cache: SchemaCache, name: str, *, normalize: bool) -> None:
+    def __init__(
+        self, state: State, cache: SchemaCache, name: str, warn: Callable[[str], None], *, normalize: bool
+    ) -> None:
         self._state = state
         self._cache = cache
         self._name = name
+        self._warn = warn
         self._context = subjects.context_of(name)
         self._config = config_in_scope(state, name)
         self._normalizes = normalize or self._config.get("normalize", False)
         self._all = state.versions(name, deleted=True)
         self._live = [entry for entry in self._all if not entry.is_deleted]
 
-    def look_up(self, request: Content, *, deleted: bool) -> Change:
-        """The result is the version that is this schema, as it was given or as registering would complete it."""
+    def look_up(self, request: Content, *, deleted: bool) -> Entry:
+        """Return the version that is this schema, as it was given or as registering would complete it."""
         entries = versions_of(self._state, self._name, deleted=deleted)
-
-        def find(given: Content) -> Change | None:
-            content = self._canonical(given, strict=False)
-            entry = self._find(content, entries)
-            return self._with_other_indexes(content, entries) if entry is None else Change(entry)
-
-        found = find(request) if request.text else None
-        if found is None and (completed := self._completed(request, 0)) != request:
-            found = find(completed)
-        if found is None:
+        entry = self._find(self._canonical(request, strict=False), entries, is_lookup=True) if request.text else None
+        if entry is None and (completed := self._completed(request, 0)) != request:
+            entry = self._find(self._canonical(completed, strict=False), entries, is_lookup=True)
+        if entry is None:
             raise no_schema()
-        return found
+        return entry
 
     def incompatibilities(self, request: Content, earlier: list[Entry] | None = None) -> list[str]:
         """Return why the level forbids this schema after the versions `earlier`, by default the live ones."""
@@ -91,31 +88,15 @@ class Subject:
         self._check_new(content, request.text or content.text)
         if not force and (messages := self._check(content, self._live)):
             # A writer of an earlier version must go on, even if its spelling cannot become a new version.
-            if (found := self._with_other_indexes(content, candidates)) is not None:
-                return found
+            if (existing := self._find(content, candidates, is_lookup=True)) is not None:
+                return Change(existing)
             raise RegistryError(
                 Code.INCOMPATIBLE,
                 f'Schema being registered is incompatible with an earlier schema for subject "{self._name}", '
                 f"details: [{', '.join(messages)}]",
             )
-        return self._new_version(content, self._id_for(content), self._next_version())
-
-    def _with_other_indexes(self, content: Content, entries: list[Entry]) -> Change | None:
-        """Find a version that differs only in the indexes of nested Protobuf messages, like a file and its descriptor.
-
-        A record names its type by these indexes, so the result has that version's number, but an id of its own. The id
-        is stored as a soft-deleted version: every registry serves it, and the subject's live versions stay the same.
-        """
-        if content.schema_type != "PROTOBUF" or (entry := self._find(content, entries, ignore_indexes=True)) is None:
-            return None
-        content = replace(entry.content, text=content.text)
-        written: Sequence[Record] = ()
-        if (own := self._find(content, self._all)) is None:
-            if mode_in_scope(self._state, self._name) == "IMPORT":
-                # The next id and version may belong to a schema that is still to be imported.
-                return None
-            own, written = self._new_version(content, self._id_for(content), self._next_version(), is_deleted=True)
-        return Change(replace(entry, id=own.id, content=own.content), written)
+        known_id = self._state.id_of(content, self._context)
+        return self._new_version(content, self._next_id() if known_id is None else known_id, self._next_version())
 
     def _decide_import(self, content: Content, id: int, version: int) -> Change:
         if self._state.content_of(self._context, id) not in (None, content):
@@ -127,10 +108,10 @@ class Subject:
             raise _not_permitted(f"Version {version} of {self._name} is another schema: delete it permanently first")
         return self._new_version(content, id, version if version > 0 else self._next_version())
 
-    def _new_version(self, content: Content, id: int, version: int, *, is_deleted: bool = False) -> Change:
+    def _new_version(self, content: Content, id: int, version: int) -> Change:
         if max(id, version) > INT32_MAX:
             raise _not_permitted(f"An import has taken the highest id or version, {INT32_MAX}: use another context")
-        entry = Entry(subject=self._name, version=version, id=id, content=content, is_deleted=is_deleted)
+        entry = Entry(subject=self._name, version=version, id=id, content=content)
         written = [records.schema_record(entry)]
         if self._context != subjects.DEFAULT_CONTEXT and self._context not in self._state.contexts:
             written.insert(0, records.context_record(self._context))
@@ -145,9 +126,8 @@ class Subject:
     def _next_version(self) -> int:
         return self._all[-1].version + 1 if self._all else 1
 
-    def _id_for(self, content: Content) -> int:
-        known_id = self._state.id_of(content, self._context)
-        return self._state.highest_ids.get(self._context, 0) + 1 if known_id is None else known_id
+    def _next_id(self) -> int:
+        return self._state.highest_ids.get(self._context, 0) + 1
 
     def _completed(self, request: Content, version: int) -> Content:
         """Add what the request inherits from the newest version and from the config."""
@@ -203,7 +183,7 @@ class Subject:
                     "refer to a live version"
                 )
 
-    def _find(self, content: Content, entries: list[Entry], *, ignore_indexes: bool = False) -> Entry | None:
+    def _find(self, content: Content, entries: list[Entry], *, is_lookup: bool = False) -> Entry | None:
         """Return the newest of `entries` that is this schema, if need be in another spelling."""
         annotations = _annotations(content)
         similar = [entry for entry in reversed(entries) if _annotations(entry.content) == annotations]
@@ -211,7 +191,9 @@ class Subject:
             if (entry.content.text, entry.content.references) == (content.text, content.references):
                 return entry
         others = (entry for entry in similar if content.references in ((), entry.content.references))
-        return find_respelling(content, others, self._parse, normalize=self._normalizes, ignore_indexes=ignore_indexes)
+        return find_respelling(
+            content, others, self._parse, self._warn, normalize=self._normalizes, is_lookup=is_lookup
+        )
 
     def _check(self, content: Content, earlier: list[Entry]) -> list[str]:
         level = self._config["compatibilityLevel"]

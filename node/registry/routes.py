@@ -37,8 +37,6 @@ class Action(Enum):
     #: An id never changes its schema, so whatever memory has under an id is current.
     READ_BY_ID = auto()
     READ = auto()
-    #: Like READ, but like REGISTER if its `Change` has records.
-    LOOK_UP = auto()
     REGISTER = auto()
     DELETE = auto()
     CONFIGURE = auto()
@@ -51,6 +49,8 @@ class Call:
 
     state: State
     cache: SchemaCache
+    #: Logs a warning, at a limited rate.
+    warn: Callable[[str], None]
     cluster_id: str | None
     #: The context that the path selects.
     context: str
@@ -237,10 +237,9 @@ def _list_subjects(call: Call) -> list[str]:
     return call.page(names if call.flag("deleted") else (name for name in names if call.state.versions(name)))
 
 
-@_route("POST", Action.LOOK_UP, "/subjects/{subject}")
-def _look_up(call: Call) -> Change:
-    entry, records = _subject(call).look_up(read_content(call.body), deleted=call.flag("deleted"))
-    return Change(_show(call, entry), records)
+@_route("POST", Action.READ, "/subjects/{subject}")
+def _look_up(call: Call) -> Json:
+    return _show(call, _subject(call).look_up(read_content(call.body), deleted=call.flag("deleted")))
 
 
 @_route("DELETE", Action.DELETE, "/subjects/{subject}")
@@ -391,7 +390,7 @@ def _prefix(call: Call, prefix: str) -> str:
 
 
 def _subject(call: Call) -> Subject:
-    return Subject(call.state, call.cache, call.subject, normalize=call.flag("normalize"))
+    return Subject(call.state, call.cache, call.subject, call.warn, normalize=call.flag("normalize"))
 
 
 def _version(call: Call) -> Entry:

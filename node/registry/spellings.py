@@ -12,25 +12,42 @@ def find_respelling(
     content: Content,
     entries: Iterable[Entry],
     parse: Callable[[Content], Schema],
+    warn: Callable[[str], None],
     *,
     normalize: bool,
-    ignore_indexes: bool,
+    is_lookup: bool,
 ) -> Entry | None:
-    """Return the first of `entries` that has the fingerprint of `content`."""
+    """Return the first of `entries` that has the fingerprint of `content`.
 
-    def fingerprint(of: Content) -> bytes:
+    At last a lookup accepts other indexes of nested Protobuf messages: writers that may not register look up the
+    descriptor of a file that was registered as text.
+    """
+
+    def fingerprint(of: Content, ignore_indexes: bool) -> bytes:
         try:
             return _digest(parse(of).fingerprint(normalize=normalize, ignore_indexes=ignore_indexes))
         except InvalidSchema:
             return b""
 
     candidates = list(_with_outline_of(content, entries))
-    own, key = candidates and fingerprint(content), (normalize, ignore_indexes)
-    for entry in candidates if own else ():
-        entry.digests[key] = entry.digests.get(key) or fingerprint(entry.content)
-        if entry.digests[key] == own:
-            return entry
-    return None
+
+    def find(ignore_indexes: bool) -> Entry | None:
+        own = candidates and fingerprint(content, ignore_indexes)
+        key = (normalize, ignore_indexes)
+        for entry in candidates if own else ():
+            entry.digests[key] = entry.digests.get(key) or fingerprint(entry.content, ignore_indexes)
+            if entry.digests[key] == own:
+                return entry
+        return None
+
+    found = find(False)
+    if found is None and is_lookup and content.schema_type == "PROTOBUF" and (found := find(True)) is not None:
+        warn(
+            f"a client got version {found.version} of the subject {found.subject} for a schema whose nested messages "
+            "have other indexes, so records whose type is a nested message will be misread -> register the "
+            "descriptor, or declare maps last"
+        )
+    return found
 
 
 def _with_outline_of(content: Content, entries: Iterable[Entry]) -> Iterator[Entry]:

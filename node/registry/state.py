@@ -23,8 +23,6 @@ class State:
 
     def __init__(self, default_compatibility: str = "BACKWARD") -> None:
         self.default_compatibility = default_compatibility
-        #: Is another object after each record.
-        self.revision = object()
         #: By subject and version, including the soft-deleted versions.
         self.entries: dict[str, dict[int, Entry]] = {}
         #: By context and id. All entries with one id have the same text.
@@ -77,7 +75,6 @@ class State:
 
     def replay(self, record: Record, timestamp_ms: int) -> str | None:
         """Apply a record. Return the reason if it had to be skipped."""
-        self.revision = object()
         try:
             key, value = json.loads(record.key), None if record.value is None else json.loads(record.value)
             if not isinstance(key, dict) or not isinstance(value, dict | None):

@@ -6,7 +6,7 @@ sequence once, so a decision on an outdated state never enters the log. See docs
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from typing import Any, Final
 
 from client.consumer.record_reader import read_records
@@ -64,32 +64,24 @@ class Store:
                 await self.topic.cluster.retrying(lambda: self._read_to_end(deadline), deadline, _RETRIABLE)
                 self._reads_finished = self._reads_started
 
-    async def change(self, decide: Callable[[State], Awaitable[Change]], deadline: Deadline) -> Any:
-        """Commit a decision and return its result. If another change was faster, decide again on the new state."""
-        # Other changes do not wait for the first decision, which may take long.
-        revision, change = await self._decide(decide, deadline)
-        if not change.records:
-            return change.result
+    async def change(self, decide: Callable[[State], Change], deadline: Deadline) -> Any:
+        """Commit a decision and return its result. If another instance was faster, decide again on the new state."""
         async with self._writing:
             while deadline.remaining_ms():
-                if revision is not self.state.revision:
-                    revision, change = await self._decide(decide, deadline)
-                    if not change.records:
-                        return change.result
-                elif self._end is None:
+                if not self._is_loaded:
+                    await self.catch_up(deadline)
+                result, records = decide(self.state)
+                if not records:
+                    return result
+                if self._end is None:
                     await self.topic.create()
                     await self.catch_up(deadline)
                 elif not self._is_topic_checked:
                     await self.topic.check_compacted()
                     self._is_topic_checked = True
-                elif await self._commit(list(change.records), deadline):
-                    return change.result
+                elif await self._commit(list(records), deadline):
+                    return result
         raise failure(ErrorCode.REQUEST_TIMED_OUT, self.topic.name, "other changes came first")
-
-    async def _decide(self, decide: Callable[[State], Awaitable[Change]], deadline: Deadline) -> tuple[object, Change]:
-        if not self._is_loaded:
-            await self.catch_up(deadline)
-        return self.state.revision, await decide(self.state)
 
     async def _commit(self, records: list[Record], deadline: Deadline) -> bool:
         """Return whether `records` became the next batch. Only the log tells: a duplicate is acknowledged too."""

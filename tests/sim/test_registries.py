@@ -1,15 +1,16 @@
 """An id or a version that a schema registry has acknowledged never changes its meaning."""
 
 import os
+from unittest.mock import Mock
 
 import pytest
 
-from node.registry import computing
+from node.registry import store
 from node.registry.state import State
 from node.registry.store import Store
 from tests.levels import ALL, LEVEL_VARIABLE
 from tests.sim.applications.planted import Fault
-from tests.sim.registries import Registries
+from tests.sim.registries import PROPERTIES, Registries
 
 IS_ALL = os.environ.get(LEVEL_VARIABLE) == ALL
 FAULTS = [
@@ -25,9 +26,10 @@ FAULTS = [
 ]
 
 
-@pytest.fixture(autouse=True)
-def without_child_processes(monkeypatch):
-    monkeypatch.setattr(computing, "_TURN_S_MAX", 3600)
+@pytest.fixture
+def log(monkeypatch):
+    monkeypatch.setattr(store, "log", Mock())
+    return store.log
 
 
 def run(*seeds):
@@ -37,8 +39,16 @@ def run(*seeds):
 
 
 @pytest.mark.parametrize("seed", range(24 if IS_ALL else 8))
-def test_an_acknowledged_id_or_version_keeps_its_meaning(seed):
+def test_an_acknowledged_id_or_version_keeps_its_meaning(seed, log):
     run(seed)
+    log.error.assert_not_called()
+
+
+def test_a_replaced_version_is_logged_if_brokers_forget_producers_before_idle_connections(log, monkeypatch):
+    monkeypatch.setitem(PROPERTIES, "connections.max.idle.ms", "600000")
+    with pytest.raises(AssertionError, match=r"^registry: "):
+        run(2, 6)
+    assert "may have replaced a version" in log.error.call_args.args[0]
 
 
 @pytest.mark.parametrize("fault", FAULTS, ids=lambda fault: fault.name)
