@@ -15,7 +15,9 @@ from tests.e2e.harness import blumfeld, wait_for
 from tests.e2e.mirroring import batches, following
 from tests.e2e.test_backup import write
 from tests.e2e.test_mirror import command, commands_of, copy, side, with_mirror
+from tests.known_faults import KNOWN_FAULT, known_fault
 from tools.mirror import switch as switching
+from tools.mirror import used_ids
 from tools.mirror.follower import Mirror
 
 
@@ -123,6 +125,26 @@ def test_a_move_in_steps_keeps_every_schema_id(pair):
     assert "id 4 of late-value is another schema, id 5 of late-value is unknown" in pair.refusal("--topic", "late")
 
 
+def bury(where, topic, middle):
+    """Write a value that the samples of the partition's ends do not reach."""
+    where.fill(topic)
+    with Producer(where.config) as producer:
+        for values in ([b"x" * 1000] * 200, [middle], [b"x" * 1000] * 200):
+            for value in values:
+                producer.send(topic, value, partition=0)
+            producer.flush()
+
+
+@known_fault
+def test_a_clash_stops_the_switch_of_a_topic_that_is_too_large_to_search(pair, monkeypatch):
+    monkeypatch.setattr(used_ids, "_SEARCH_MS", 0)
+    assert register(pair.old, "orders", "cents") == register(pair.new, "weather", "celsius")
+    bury(pair.old, "buried", b"\0\0\0\0\1\2")
+    result = command(pair.old, pair.new, "--switch", "--topic", "buried")
+    assert "no time to search all records of buried" in result.output
+    assert result.exit_code == 1, KNOWN_FAULT
+
+
 def test_beside_a_registry_in_use_only_topics_without_a_clash_are_switched(pair):
     for topic in ("shared", "orders"):
         pair.old.fill(topic)
@@ -134,15 +156,12 @@ def test_beside_a_registry_in_use_only_topics_without_a_clash_are_switched(pair)
     with Producer(pair.old.config) as producer:
         producer.send("failed", b"\0\0\0\0\2\2").result()
     assert "id 2 of orders-value is another schema" in pair.refusal("--topic", "failed")
-    pair.old.fill("buried")
-    with Producer(pair.old.config) as producer:
-        for values in ([b"x" * 1000] * 200, [b"\0\0\0\0\2\2"], [b"x" * 1000] * 200):
-            for value in values:
-                producer.send("buried", value, partition=0)
-            producer.flush()
+    bury(pair.old, "buried", b"\0\0\0\0\2\2")
     assert "id 2 of orders-value is another schema" in pair.refusal("--topic", "buried")
     switch = commands_of("The steps")[-1]
     assert "the two registries differ in id 2" in pair.run(f"{switch} --topic shared")
+    bury(pair.old, "numbers", (2 << 24).to_bytes(8))
+    pair.run(f"{switch} --topic numbers")
     pair.run(f"{switch} --exclude-topic _schemas --skip-schemas")
     assert pair.is_equal("orders")
 

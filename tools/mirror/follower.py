@@ -176,12 +176,12 @@ class Mirror:
         except KafkaError as error:
             self.check_failures = [f"switched topics or schemas cannot be compared: {describe_failure(error)}"]
 
-    async def check_all_schema_ids(self) -> None:
+    async def search_schema_ids(self) -> None:
         """Add the problems that the samples of each round have missed."""
         if not self.options.skip_schemas:
             _, destination = await self.destination.export_metadata()
             names = {each.name for each, _ in self.plan.mirrored}
-            found = await self._schemas.find_problems(self.image, destination, names, reads_all=True)
+            found = await self._schemas.find_problems(self.image, destination, names, searches=True)
             self.plan.problems = found | self.plan.problems
 
     def refuse_problems(self) -> None:

@@ -88,7 +88,7 @@ class SchemaIds:
         self._used_ids = UsedIds(source)
 
     async def find_problems(
-        self, source: MetadataImage, destination: MetadataImage, topics: Collection[str], *, reads_all: bool = False
+        self, source: MetadataImage, destination: MetadataImage, topics: Collection[str], *, searches: bool = False
     ) -> dict[str, str]:
         """Return a sentence for each of `topics` whose records may be misread. Raises BackupError and KafkaError."""
         original, own = source.topic(SCHEMAS_TOPIC), destination.topic(SCHEMAS_TOPIC)
@@ -111,7 +111,10 @@ class SchemaIds:
         known, misled = {each.id: each.content for each in ours}, _with_other_imports(versions, ours)
         names, affected = set[str](), set[str]()
         misread = [each for each in versions if known.get(each.id) != each.content or each.place in misled]
-        used = await self._ids_by_topic(source, topics, reads_all) if misread else {}
+        used = await self._sample(source, topics) if misread else {}
+        if misread and searches:
+            await self._search(source, topics, {each.id for each in misread})
+            used = await self._sample(source, topics)
         for each in misread:
             # A subject is named after its topic, or after a record type, which any topic may have.
             topic = each.subject.rpartition("-")[0]
@@ -123,9 +126,9 @@ class SchemaIds:
                 affected |= users
         if misread and "" not in affected and set(topics) - affected:
             self._note(
-                f"the two registries differ in {some_of({f'id {each.id}' for each in misread})}, so --switch reads all "
-                "records to search for these ids, which takes long for large topics -> if no record has such an id, "
-                "--skip-schemas saves that time"
+                f"the two registries differ in {some_of({f'id {each.id}' for each in misread})}, so --switch searches "
+                "the records for these ids -> keep the source's registry for topics that hold records of other "
+                "topics, such as dead letters"
             )
         problem = (
             f"the destination's registry would misread copied records: {some_of(names)} there -> import unknown "
@@ -133,9 +136,17 @@ class SchemaIds:
         )
         return dict.fromkeys(topics if "" in affected else affected, problem)
 
-    async def _ids_by_topic(
-        self, source: MetadataImage, topics: Collection[str], reads_all: bool
-    ) -> dict[str, set[str]]:
-        find = self._used_ids.search if reads_all else self._used_ids.sample
+    async def _search(self, source: MetadataImage, topics: Collection[str], ids: set[str]) -> None:
         with at_source():
-            return {each.name: await find(each) for each in map(source.topic, topics) if each is not None}
+            unread = await self._used_ids.search([each for each in map(source.topic, topics) if each is not None], ids)
+        if unread:
+            self._note(
+                f"there was no time to search all records of {some_of(unread)} for the schema ids that differ -> if "
+                "these topics hold records of other topics, such as dead letters, keep the source's registry for them"
+            )
+
+    async def _sample(self, source: MetadataImage, topics: Collection[str]) -> dict[str, set[str]]:
+        with at_source():
+            return {
+                each.name: await self._used_ids.sample(each) for each in map(source.topic, topics) if each is not None
+            }

@@ -219,7 +219,7 @@ async def _complete_copy(mirror: Mirror) -> tuple[_Offsets, _Producers, int]:
     await _check_stopped(mirror, ends)
     await _catch_up(mirror)
     uncompared = await mirror.compare_keys()
-    await mirror.check_all_schema_ids()
+    await mirror.search_schema_ids()
     await _refuse_problems(mirror)
     groups = await _final_groups(mirror)
     await _compare(mirror, ends)
