@@ -7,7 +7,7 @@ nothing expires earlier than on Apache Kafka with the same clocks, or with the t
    bound, and a new timestamp is the latest bound. So other clocks can only make this broker keep more.
 2. No wall time is stored unless Kafka stores it too. So a clock that is set back, or put right, leaves nothing behind.
 3. How long a replica has had a record is measured in running time, which no clock can change (see `log/arrivals.py`).
-   That duration narrows the bounds, and replaces a timestamp that is missing.
+   That duration narrows the bounds, replaces a timestamp that is missing, and limits one that is too far ahead.
 """
 
 from collections.abc import Callable, Sequence
@@ -37,6 +37,14 @@ class AgreedTime(NamedTuple):
         if timestamp == NO_TIMESTAMP:
             return arrival_ms
         return min(timestamp, max(arrival_ms, timestamp - (self.latest_ms - self.earliest_ms)))
+
+    def retained_since(self, timestamp: int, stored_ms: int | None, after_max_ms: int) -> int:
+        """Like `age_counts_from`, but at most `message.timestamp.after.max.ms` after the record's arrival.
+
+        A broker whose clock is ahead writes later timestamps than that, which would hold all newer records too.
+        """
+        since_ms = self.age_counts_from(timestamp, stored_ms)
+        return since_ms if stored_ms is None else min(since_ms, self.earliest_ms - stored_ms + after_max_ms)
 
     def is_future(self, timestamp: int) -> bool:
         return timestamp > self.latest_ms + SKEW_MS_MAX

@@ -42,8 +42,7 @@ _DAMAGED: Final = Notice("the log is corrupt", "see blumfeld cluster status")
 _DISABLED: Final = Notice("log.cleaner.enable is false", "remove that line, and restart the broker")
 _FUTURE_TIMESTAMP: Final = Notice(
     "a record's timestamp is in the future",
-    "correct the producer's timestamps, and lower message.timestamp.after.max.ms. To free the space now, use "
-    "retention.bytes or blumfeld topic delete-records, or for compaction min.compaction.lag.ms=0",
+    "check the clocks of the producer and the brokers. To shorten the delay, lower message.timestamp.after.max.ms",
 )
 _UNKNOWN: Final = Notice("of a cause that is unknown here", "see the broker's log, and the free space of its disk")
 

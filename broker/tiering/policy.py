@@ -69,7 +69,8 @@ def retention_start(
         return 0
 
     def aged(info: SegmentInfo) -> SegmentInfo:
-        return info._replace(max_timestamp=time.age_counts_from(info.max_timestamp, stored_ms(info.next_offset - 1)))
+        stay_ms, after_max_ms = stored_ms(info.next_offset - 1), config.message_timestamp_after_max_ms
+        return info._replace(max_timestamp=time.retained_since(info.max_timestamp, stay_ms, after_max_ms))
 
     entries = tree.trimmed(uploaded, start_offset, load)
     while True:

@@ -273,6 +273,29 @@ def test_retention_counts_from_a_timestamp_in_the_future_as_on_kafka(is_tiered):
     TieredCluster().run(story)
 
 
+@pytest.mark.parametrize(("timestamp_type", "is_tiered"), [("CreateTime", False), ("LogAppendTime", True)])
+def test_a_leader_whose_clock_was_ahead_delays_retention_only_by_the_limit_for_timestamps(timestamp_type, is_tiered):
+    """With CreateTime, only the transaction's marker has the leader's time."""
+
+    async def story(lab):
+        timestamps = {"message_timestamp_type": timestamp_type, "message_timestamp_after_max_ms": 4000}
+        await lab.create(remote_storage_enable=is_tiered, retention_ms=1000, **timestamps)
+        leader = lab.world.machines[lab.state().leader]
+        set_clock(leader, 365 * DAY_MS)
+        producer = lab.client(Producer, transactional_id="commits")
+        async with producer.transaction():
+            await lab.write([0], producer=producer)
+        await lab.until(lambda: lab.replica().high_watermark == 2)
+        set_clock(leader, 0)
+        await lab.write(range(2, 30))
+        await asyncio.sleep(3)
+        assert lab.replica().tiers.start_offset <= 1
+        await asyncio.sleep(10)
+        assert lab.replica().tiers.start_offset == 30
+
+    TieredCluster().run(story)
+
+
 @pytest.mark.parametrize("is_tiered", [False, True])
 def test_a_missing_timestamp_does_not_hold_a_partition(is_tiered):
     async def story(lab):
