@@ -144,7 +144,8 @@ PIECES = (
     Piece(
         "last-release",
         ALL,
-        "tests/interop/install.sh && {pytest} -n 3 --dist worksteal",
+        # Each case is a whole run of pytest, which ends its own hanging tests.
+        "tests/interop/install.sh && {pytest} -n 3 --dist worksteal -o faulthandler_timeout=0",
         ("tests/test_last_release.py",),
         packages=("curl", "iptables", "prometheus"),
         needs_root=True,

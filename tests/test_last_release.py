@@ -16,7 +16,8 @@ FILES = """
     e2e/test_application_tests e2e/test_client_applications e2e/test_client_transactions e2e/test_commands
     e2e/test_console e2e/test_credentials_and_quotas e2e/test_demo e2e/test_monitoring e2e/test_registry
     e2e/test_request_faults e2e/test_rest_proxy e2e/test_rest_workers e2e/test_schema_records e2e/test_secure_up
-    e2e/test_undo e2e/test_verify
+    e2e/test_undo e2e/test_verify e2e/test_backup e2e/test_salvage e2e/test_balance e2e/test_automatic_balancing
+    e2e/test_acls e2e/test_console_access
 """
 #: Output that the release's pages show, and its present wording. Each has a row in docs/upgrading.md.
 REWORDED = {"docs/lost-records.md": ("the witness is", "the tracked input is")}
@@ -40,4 +41,6 @@ def checkout(tmp_path_factory):
 def test_the_tests_of_the_last_release_pass(checkout, tmp_path_factory, file):
     environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
     command = [sys.executable, "-m", "pytest", f"--basetemp={tmp_path_factory.mktemp('run')}", f"tests/{file}.py"]
-    assert subprocess.run(command, cwd=checkout, env=environment).returncode == 0
+    done = subprocess.run(command, cwd=checkout, env=environment, capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert "skipped" not in done.stdout.splitlines()[-1], done.stdout

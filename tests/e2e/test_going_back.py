@@ -26,11 +26,16 @@ from tests.releases import LAST_RELEASE, extract
 
 SETTINGS = copies.SETTINGS | {
     "blumfeld.remote.upload.max.lag.ms": "2000",
+    "blumfeld.remote.copied.topics": "users",
     "group.initial.rebalance.delay.ms": "0",
     # The Streams member sends a heartbeat only once for each release.
     "group.streams.session.timeout.ms": "900000",
     "group.streams.max.session.timeout.ms": "900000",
 }
+READERS = (
+    *(f"--group {name} -X group.protocol={name} --from beginning" for name in ("classic", "consumer")),
+    "--share queue",
+)
 START_REGISTRY = """
 import pathlib, sys
 from testkit.local import cluster, registry_process
@@ -41,12 +46,13 @@ UNCOMPARED = ("topic list", "group list", "topic elect", "topic give-up", "clust
 
 
 class Lab(copies.Lab):
-    """Commands and nodes run the release on PYTHONPATH, or else this checkout."""
+    """Nodes and `run` use the release on PYTHONPATH, or else this checkout. `answers` always uses this checkout."""
 
     uncompared = copies.Lab.uncompared | {"leader", "isr", "coordinator"}
 
     def run(self, line):
         words = shlex.split(line.replace("{schema}", str(self.schema)))
+        words += ["--timeout=80s"] if words[0] in ("schema", "cluster") else []
         return blumfeld(*words, "--dir", str(self.cluster.local.directory)).stdout
 
     def answers(self):
@@ -56,13 +62,14 @@ class Lab(copies.Lab):
         for node_id in (1, 2, 3):
             self.run(f"node stop {node_id}")
             self.cluster.start(node_id)
-            self.run("cluster status --wait --timeout 80s")
+            self.run("cluster status --wait")
             self.run("topic elect load")
             wanted = len(load.times) + 30
             wait_for(lambda wanted=wanted: len(load.times) > wanted or None, "writes")
         stop_registry(local := self.cluster.local)
         arguments = (local.directory, str(urlsplit(local.schema_registry_url).port))
         subprocess.run([sys.executable, "-P", "-c", START_REGISTRY, *arguments], check=True)
+        self.run("schema list")
 
     def streams_heartbeat(self, group, epoch):
         """Return the next epoch of the group's only member."""
@@ -114,12 +121,14 @@ def load_with_readers(lab):
 def write_state(lab, rng, name):
     copies.write_records(lab, rng)
     copies.write_dead_letters(lab, 6)
+    assert copies.sent(lab.run("replay dlq.jobs --error odd --send")) == 3, "the earlier replays are remembered"
     lab.schema.write_text(json.dumps({"type": "record", "name": name, "fields": []}))
     for line in (
         f"schema register {name}-value {{schema}}",
+        "schema register gone-value {schema}",
+        "schema delete gone-value",
         f"user create {name} --password {name}{name}",
         f"acl add --allow-principal {name} --producer --topic orders",
-        "replay dlq.jobs --error odd --send",
         "topic compact users",
         "topic clear emptied",
         f"group seek billing --topic orders:0,1 --to {rng.randint(4, 9)}",
@@ -129,6 +138,9 @@ def write_state(lab, rng, name):
         lab.run(line)
     with Producer(bootstrap_servers=lab.cluster.bootstrap) as producer:
         producer.send(name, "deleted")
+        producer.send("steps", name)
+    for reader in READERS:
+        assert lab.run(f"consume steps {reader} -n 1") == f"{name}\n", "the group goes on where it has stopped"
     lab.run(f"topic delete {name}")
 
 
@@ -140,6 +152,9 @@ def state_that_must_survive(lab, name):
     with Producer(settings, transactional_id=name) as producer, producer.transaction():
         producer.send("open", name).result()
         expected = lab.answers()
+        assert all(
+            it[0] == 0 for line, it in expected.items() if line.startswith(("consume", "schema show", "acl list"))
+        )
         yield
         assert lab.answers() == expected
     assert lab.streams_heartbeat(name, epoch) >= epoch
@@ -151,6 +166,7 @@ def test_every_kind_of_state_survives_the_upgrade_and_the_way_back(tmp_path, mon
     last_release = str(extract(LAST_RELEASE, tmp_path / "release"))
     (store := tmp_path / "store").mkdir()
     monkeypatch.setenv("PYTHONPATH", last_release)
+    monkeypatch.delenv("PYTHONDONTWRITEBYTECODE", raising=False)
     settings = SETTINGS | {"blumfeld.remote.storage.url": store.as_uri()}
     with running_cluster(tmp_path / "lab", settings=settings) as cluster:
         lab = Lab(cluster, store)
@@ -166,7 +182,7 @@ def test_every_kind_of_state_survives_the_upgrade_and_the_way_back(tmp_path, mon
                 lab.restart_all(load)
             write_state(lab, random.Random(0), "after")
         assert lab.run("consume open --until end --committed").split() == ["before", "upgraded"]
-        lab.run(f"store {store.as_uri()}")
+        wait_for(lambda: blumfeld("store", store.as_uri(), check=False).returncode == 0 or None, "a whole store", 90)
     for node in cluster.local.nodes:
         versions = re.findall(r"serving: blumfeld (\S+),", node.log_file.read_text())
         assert [each == VERSION for each in versions] == [False, True, False]
