@@ -31,6 +31,10 @@ class HeldAcknowledgements:
         self._clock.call_later_ms(pause_ms, partial(self._release_oldest, handle))
         return True
 
+    def close(self) -> None:
+        """Release nothing more, and end the reference cycle with the stream's session."""
+        self._release = lambda handle, end_offset: None
+
     def _release_oldest(self, handle: int) -> None:
         held = self._held[handle]
         end_offset = held.popleft()
