@@ -21,6 +21,18 @@ FILES = """
 """
 #: Output that the release's pages show, and its present wording. Each has a row in docs/upgrading.md.
 REWORDED = {"docs/lost-records.md": ("the witness is", "the tracked input is")}
+#: Tests of behaviour that has ended, and the start of its row in docs/upgrading.md.
+ENDED = {
+    "e2e/test_client_applications.py::test_a_program_that_gets_a_signal_has_copied_all_that_it_commits[service": (
+        "a worker gets its records from a helper task, and is cancelled"
+    )
+}
+
+
+def test_each_difference_is_in_the_upgrade_guide():
+    guide = (ROOT / "docs/upgrading.md").read_text()
+    for text in (*ENDED.values(), *(former for former, _ in REWORDED.values())):
+        assert text in guide
 
 
 @pytest.fixture(scope="module")
@@ -29,7 +41,6 @@ def checkout(tmp_path_factory):
     directory = tmp_path_factory.mktemp("checkout")
     unpack(LAST_RELEASE, directory, "tests", "docs", "examples", "README.md", "pyproject.toml")
     for page, (former, present) in REWORDED.items():
-        assert f"`{former}`" in (ROOT / "docs/upgrading.md").read_text()
         (directory / page).write_text((directory / page).read_text().replace(former, present))
     for path in ROOT.iterdir():
         if not (directory / path.name).exists():
@@ -41,6 +52,7 @@ def checkout(tmp_path_factory):
 def test_the_tests_of_the_last_release_pass(checkout, tmp_path_factory, file):
     environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
     command = [sys.executable, "-m", "pytest", f"--basetemp={tmp_path_factory.mktemp('run')}", f"tests/{file}.py"]
+    command += [f"--deselect=tests/{test}" for test in ENDED]
     done = subprocess.run(command, cwd=checkout, env=environment, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
     assert "skipped" not in done.stdout.splitlines()[-1], done.stdout
