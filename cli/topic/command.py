@@ -225,9 +225,11 @@ def clear(names: tuple[str, ...], target: Target) -> None:
 
 
 def _warn_of_lost_replays(names: tuple[str, ...]) -> None:
-    if "_blumfeld_replays" in names:
+    from cluster.metadata.topic_names import REPLAY_LEDGER
+
+    if REPLAY_LEDGER in names:
         effect = "a replay may now send those records again -> preview it, and choose its records with filters"
-        click.echo(f"warning: _blumfeld_replays noted what was sent; {effect}", err=True)
+        click.echo(f"warning: {REPLAY_LEDGER} noted what was sent; {effect}", err=True)
 
 
 @topic.command()

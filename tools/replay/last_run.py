@@ -6,7 +6,7 @@ from typing import Final
 from client.network.metadata import TopicMetadata
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.topic_names import REPLAY_LEDGER
-from cluster.records.record import ControlType, decode_records, parse_end_txn_marker
+from cluster.records.record import ControlType, read_end_txn_marker
 from tools.backup.calls import BackupAdmin
 from tools.backup.manifest import BackupError
 from tools.backup.records import RecordReader
@@ -92,7 +92,7 @@ async def _read_producers(admin: BackupAdmin, ledger: TopicMetadata) -> tuple[di
         # A killed run leaves its marker, or aborted records, also in a ledger that was created again.
         elif header.record_count and header.producer_id in writers:
             writers.remove(header.producer_id)
-            marker = parse_end_txn_marker(list(decode_records(batches, header, position)))
+            marker = read_end_txn_marker(batches, header, position)
             if marker is not None and marker.control_type is ControlType.COMMIT:
                 committers.add(header.producer_id)
     return reached_epochs, committers
