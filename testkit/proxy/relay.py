@@ -6,6 +6,7 @@ one request at a time, so a held request also holds those behind it.
 
 import asyncio
 import socket
+from collections import OrderedDict
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -26,6 +27,8 @@ from testkit.proxy.rules import Fault, Faults
 _REQUEST_BYTES_MAX: Final = 128 * 2**20
 _RESPONSE_BYTES_MAX: Final = 2**31
 _HOLD_CHECK_S: Final = 0.02
+#: More topics than a local cluster can have at a time.
+_TOPICS_MAX: Final = 100_000
 _CLOSED: Final = (OSError, asyncio.IncompleteReadError, DecodeError)
 _STORING_APIS: Final = ("Produce", "OffsetCommit", "TxnOffsetCommit", "EndTxn")
 #: The field of a response that lists brokers.
@@ -46,7 +49,7 @@ class Proxy:
         #: Says which requests no fault applies to.
         self.is_exempt: Callable[[Call], bool] = lambda call: False
         #: A client learns each id from a Metadata response, and so does the proxy.
-        self.topic_names: dict[Uuid, str] = {}
+        self.topic_names: OrderedDict[Uuid, str] = OrderedDict()
         self._ports: dict[int, int] = {}
         self._servers: list[asyncio.Server] = []
         self._connections: dict[_Connection, asyncio.Task[None]] = {}
@@ -55,6 +58,13 @@ class Proxy:
     def has_clients(self) -> bool:
         """A client that has gone counts until the broker has handled its last write or commit."""
         return any(each.is_open or each.is_storing for each in self._connections)
+
+    def remember_topic(self, topic_id: Uuid, name: str) -> None:
+        """At the limit, forget the topic that no Metadata response has listed for the longest time."""
+        self.topic_names[topic_id] = name
+        self.topic_names.move_to_end(topic_id)
+        if len(self.topic_names) > _TOPICS_MAX:
+            self.topic_names.popitem(last=False)
 
     async def port_for(self, broker_port: int, listener: socket.socket | None = None) -> int:
         """Return the port that leads to a broker, and listen there if it is new."""
@@ -184,7 +194,9 @@ class _Connection:
             return _sized(frame)
         response = _decoded(call, frame)
         if call.api == "Metadata":
-            self._proxy.topic_names |= {each.topic_id: each.name for each in response.topics if each.name}
+            for topic in response.topics:
+                if topic.name:
+                    self._proxy.remember_topic(topic.topic_id, topic.name)
         brokers = [e for e in (response, *getattr(response, _ADDRESS_FIELDS[call.api])) if getattr(e, "port", 0) > 0]
         for broker in brokers:
             broker.host = HOST

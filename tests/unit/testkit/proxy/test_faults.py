@@ -8,6 +8,7 @@ from cluster.host.rng import SystemRng
 from cluster.wire.headers import encode_request, encode_response
 from cluster.wire.messages.offsets import OffsetCommitRequest, OffsetCommitRequestTopic
 from cluster.wire.registry import APIS
+from testkit.proxy import relay
 from testkit.proxy.calls import read_call
 from testkit.proxy.refusals import ERRORS, refusal
 from testkit.proxy.rules import Fault, Faults
@@ -75,3 +76,12 @@ def test_the_choices_are_those_that_a_fault_accepts():
     for api, offered in choices["apis"].items():
         assert Fault("hold", api, **dict.fromkeys(offered["selectors"], "x")).api == api
         assert [Fault("refuse", api, error=error).error for error in offered["errors"]] == list(ERRORS.get(api, ()))
+
+
+def test_the_proxy_forgets_old_topics_and_keeps_one_that_is_in_use(monkeypatch):
+    monkeypatch.setattr(relay, "_TOPICS_MAX", 3)
+    proxy = relay.Proxy()
+    for number in range(6):
+        proxy.remember_topic(ID, "orders")
+        proxy.remember_topic(SystemRng().uuid(), f"test-{number}")
+    assert set(proxy.topic_names.values()) == {"orders", "test-4", "test-5"}
