@@ -190,10 +190,18 @@ class Subject:
         for entry in similar:
             if (entry.content.text, entry.content.references) == (content.text, content.references):
                 return entry
-        others = (entry for entry in similar if content.references in ((), entry.content.references))
-        return find_respelling(
-            content, others, self._parse, self._warn, normalize=self._normalizes, is_lookup=is_lookup
-        )
+        others = [entry for entry in similar if content.references in ((), entry.content.references)]
+        found = find_respelling(content, others, self._parse, normalize=self._normalizes, ignore_indexes=False)
+        if found is None and is_lookup and content.schema_type == "PROTOBUF":
+            # Writers that may not register look up the descriptor of a file that was registered as text.
+            found = find_respelling(content, others, self._parse, normalize=self._normalizes, ignore_indexes=True)
+            if found is not None:
+                self._warn(
+                    f"a client got version {found.version} of the subject {found.subject} for a schema whose nested "
+                    "messages have other indexes, so records whose type is a nested message will be misread -> "
+                    "register the descriptor, or declare maps last"
+                )
+        return found
 
     def _check(self, content: Content, earlier: list[Entry]) -> list[str]:
         level = self._config["compatibilityLevel"]

@@ -12,42 +12,26 @@ def find_respelling(
     content: Content,
     entries: Iterable[Entry],
     parse: Callable[[Content], Schema],
-    warn: Callable[[str], None],
     *,
     normalize: bool,
-    is_lookup: bool,
+    ignore_indexes: bool,
 ) -> Entry | None:
-    """Return the first of `entries` that has the fingerprint of `content`.
+    """Return the first of `entries` that has the fingerprint of `content`."""
 
-    At last a lookup accepts other indexes of nested Protobuf messages: writers that may not register look up the
-    descriptor of a file that was registered as text.
-    """
-
-    def fingerprint(of: Content, ignore_indexes: bool) -> bytes:
+    def fingerprint(of: Content) -> bytes:
         try:
             return _digest(parse(of).fingerprint(normalize=normalize, ignore_indexes=ignore_indexes))
         except InvalidSchema:
             return b""
 
     candidates = list(_with_outline_of(content, entries))
-
-    def find(ignore_indexes: bool) -> Entry | None:
-        own = candidates and fingerprint(content, ignore_indexes)
-        key = (normalize, ignore_indexes)
-        for entry in candidates if own else ():
-            entry.digests[key] = entry.digests.get(key) or fingerprint(entry.content, ignore_indexes)
-            if entry.digests[key] == own:
-                return entry
-        return None
-
-    found = find(False)
-    if found is None and is_lookup and content.schema_type == "PROTOBUF" and (found := find(True)) is not None:
-        warn(
-            f"a client got version {found.version} of the subject {found.subject} for a schema whose nested messages "
-            "have other indexes, so records whose type is a nested message will be misread -> register the "
-            "descriptor, or declare maps last"
-        )
-    return found
+    own = candidates and fingerprint(content)
+    key = (normalize, ignore_indexes)
+    for entry in candidates if own else ():
+        entry.digests[key] = entry.digests.get(key) or fingerprint(entry.content)
+        if entry.digests[key] == own:
+            return entry
+    return None
 
 
 def _with_outline_of(content: Content, entries: Iterable[Entry]) -> Iterator[Entry]:
