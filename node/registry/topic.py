@@ -82,6 +82,8 @@ class Topic:
         response = await (await self.cluster.connection(end.leader_id)).call(request, timeout_ms=_REQUEST_TIMEOUT_MS)
         if response.error_code:
             raise failure(response.error_code, self.name)
+        if not response.responses:
+            raise failure(ErrorCode.THROTTLING_QUOTA_EXCEEDED, self.name, "consumer_byte_rate is exceeded")
         return response.responses[0].partitions[0]
 
     async def connection_for_writes(self, end: End) -> Connection:

@@ -156,6 +156,26 @@ class Registries(StoryCluster):
             await self._work(*self.instances)
         await self._compare()
 
+    async def power_cut_story(self, _):
+        """All machines lose power at once, right after each registration."""
+        flushed = NewTopic(name="a", partitions=1, replication_factor=3, configs={"flush.messages": "1"})
+        await self.admin.create_topic(flushed)
+        self.instances = [self._start(number) for number in range(2)]
+        for instance in 2 * self.instances:
+            await self._register(instance, "a", novelty=1)
+            for switch in (self.world.power_off, self.world.power_on):
+                for machine in self.world.machines.values():
+                    switch(machine)
+        await self._compare()
+
+    async def quota_story(self, _):
+        """The instances share a quota for reads, and exceed it."""
+        await self.admin.alter_client_quotas({"client-id": None}, {"consumer_byte_rate": 100})
+        self.instances = [self._start(number) for number in range(2)]
+        await asyncio.gather(*(self._register(each, "a", novelty=1) for each in 4 * self.instances))
+        assert len(self.history.texts) == 8
+        await self._compare()
+
     def _start(self, number):
         return Instance(self.world, f"registry-{number}", self.random)
 

@@ -44,6 +44,16 @@ def test_an_acknowledged_id_or_version_keeps_its_meaning(seed, log):
     log.error.assert_not_called()
 
 
+def test_an_acknowledged_id_survives_a_power_cut_of_all_machines_if_any_topic_is_flushed():
+    registries = Registries(0)
+    registries.run(registries.power_cut_story)
+
+
+def test_a_quota_for_reads_only_delays_requests():
+    registries = Registries(0)
+    registries.run(registries.quota_story)
+
+
 def test_a_replaced_version_is_logged_if_brokers_forget_producers_before_idle_connections(log, monkeypatch):
     monkeypatch.setitem(PROPERTIES, "connections.max.idle.ms", "600000")
     with pytest.raises(AssertionError, match=r"^registry: "):
