@@ -173,5 +173,7 @@ async def _print_progress(mirror: Mirror) -> None:
         waiting = sum(not each.is_located for each in partitions)
         line = f"{count(len(partitions), 'partition')}, {format_size(mirror.copied_bytes)} copied, "
         line += f"lag {count(mirror.lag, 'offset')}" + (f"; unknown for {count(waiting, 'partition')}" * bool(waiting))
+        if remaining := mirror.id_search.remaining:
+            line += f"; {count(remaining, 'offset')} to search for schema ids"
         if partitions and line != shown:
             echo(shown := line, err=True)

@@ -1,8 +1,10 @@
 """Runs the commands of docs/migrating.md for a rehearsal, a move in steps with a registry, and a standby's way back."""
 
+import asyncio
 import json
 import re
 import shlex
+from subprocess import PIPE
 from urllib.request import Request, urlopen
 
 import pytest
@@ -11,13 +13,13 @@ from click.testing import CliRunner
 from blumfeld import SchemaReference, SchemaRegistry, SchemaText
 from blumfeld.sync import Producer
 from cli.mirror.command import mirror
+from cluster.ids import TopicPartition
 from tests.e2e.harness import blumfeld, wait_for
 from tests.e2e.mirroring import batches, following
 from tests.e2e.test_backup import write
 from tests.e2e.test_mirror import command, commands_of, copy, side, with_mirror
-from tests.known_faults import KNOWN_FAULT, known_fault
+from tools.mirror import id_search
 from tools.mirror import switch as switching
-from tools.mirror import used_ids
 from tools.mirror.follower import Mirror
 
 
@@ -135,14 +137,59 @@ def bury(where, topic, middle):
             producer.flush()
 
 
-@known_fault
-def test_a_clash_stops_the_switch_of_a_topic_that_is_too_large_to_search(pair, monkeypatch):
-    monkeypatch.setattr(used_ids, "_SEARCH_MS", 0)
+@pytest.fixture
+def searched_offsets(monkeypatch):
+    """The offsets at which the search has fetched. Each of its steps has time for one batch."""
+    offsets, read = [], id_search.IdSearch._read
+
+    async def read_slowly(search, partition, offset, end_offset):
+        offsets.append(offset)
+        await asyncio.sleep(0.02)
+        return await read(search, partition, offset, end_offset)
+
+    monkeypatch.setattr(id_search, "_STEP_MS", 20)
+    monkeypatch.setattr(id_search, "_FETCH_BYTES", 1)
+    monkeypatch.setattr(id_search.IdSearch, "_read", read_slowly)
+    return offsets
+
+
+def test_a_clash_stops_the_switch_however_long_the_search_takes_until_its_record_is_deleted(pair, searched_offsets):
     assert register(pair.old, "orders", "cents") == register(pair.new, "weather", "celsius")
     bury(pair.old, "buried", b"\0\0\0\0\1\2")
-    result = command(pair.old, pair.new, "--switch", "--topic", "buried")
-    assert "no time to search all records of buried" in result.output
-    assert result.exit_code == 1, KNOWN_FAULT
+    for _ in range(2):
+        assert "in buried, id 1 of orders-value is another schema" in pair.refusal("--topic", "buried")
+    pair.old.admin.delete_records({TopicPartition("buried", 0): searched_offsets[-1] + 1})
+    pair.run(f"{commands_of('The steps')[-1]} --topic buried")
+
+
+def test_a_switch_searches_only_what_the_following_mirror_has_left(pair, searched_offsets):
+    assert register(pair.old, "orders", "cents") == register(pair.new, "weather", "celsius")
+    key = pair.old.fill("clean")
+    bury(pair.old, "buried", b"\0\0\0\0\1\2")
+    copy(pair.old, pair.new, "clean")
+    line = f"{commands_of('The steps')[1]} --exclude-topic _schemas"
+    with following(*pair.words(line), stderr=PIPE) as follower, follower.stderr:
+        assert any(b"in buried, id 1" in line for line in follower.stderr)
+    register(pair.old, "orders", "euros")
+    with Producer(pair.old.config) as producer:
+        tail = producer.send(key.topic, b"last").result().offset
+    pair.run(f"{commands_of('The steps')[-1]} --topic clean")
+    assert searched_offsets == [tail]
+
+
+@pytest.mark.parametrize("ids_max", [0, 1])
+def test_records_are_searched_again_for_an_id_that_differs_only_later(pair, monkeypatch, ids_max):
+    async def search(mirror):
+        while not (problem := await mirror.search_schema_ids()) and mirror.id_search.remaining:
+            pass
+        assert not problem
+
+    monkeypatch.setattr(id_search, "_IDS_MAX", ids_max)
+    assert register(pair.old, "orders", "cents") == register(pair.new, "weather", "celsius")
+    bury(pair.old, "buried", b"\0\0\0\0\2\2")
+    with_mirror(pair.old, pair.new, "buried", search)
+    register(pair.old, "orders", "euros")
+    assert "in buried, id 2 of orders-value is unknown" in pair.refusal("--topic", "buried")
 
 
 def test_beside_a_registry_in_use_only_topics_without_a_clash_are_switched(pair):

@@ -25,12 +25,13 @@ from tools.mirror.errors import MirrorError, SourceError, at_source, describe_fa
 from tools.mirror.group_configs import GroupConfigCopy
 from tools.mirror.groups import GroupCopy
 from tools.mirror.hidden import find_hidden
+from tools.mirror.id_search import IdSearch
 from tools.mirror.ledger import Item, Kind, Ledger
 from tools.mirror.live_keys import uncompared_below
 from tools.mirror.options import MirrorOptions
 from tools.mirror.partition import Bounds, PartitionMirror
 from tools.mirror.replays import MirroredReplays
-from tools.mirror.schema_ids import SCHEMAS_TOPIC, SchemaIds
+from tools.mirror.schema_ids import SCHEMAS_TOPIC, SchemaIds, describe_clashes
 from tools.mirror.switched import SwitchedTopics
 from tools.mirror.topics import TopicCopies, TopicPlan, describe_renewal, is_selected, plan_topics
 
@@ -72,6 +73,7 @@ class Mirror:
         self._access = AccessCopy(destination, ledger, options, report=report, note=self.note)
         self._switched = SwitchedTopics(source, destination, ledger)
         self._schemas = SchemaIds(source, destination, self.note)
+        self.id_search = IdSearch(destination, ledger)
         self.groups = GroupCopy(source, destination, ledger, options, self.note)
         self._group_configs = GroupConfigCopy(source, destination, ledger, options.groups, self.note)
         self._replays = MirroredReplays(source, destination, self.note)
@@ -176,13 +178,11 @@ class Mirror:
         except KafkaError as error:
             self.check_failures = [f"switched topics or schemas cannot be compared: {describe_failure(error)}"]
 
-    async def search_schema_ids(self) -> None:
-        """Add the problems that the samples of each round have missed."""
-        if not self.options.skip_schemas:
-            _, destination = await self.destination.export_metadata()
-            names = {each.name for each, _ in self.plan.mirrored}
-            found = await self._schemas.find_problems(self.image, destination, names, searches=True)
-            self.plan.problems = found | self.plan.problems
+    async def search_schema_ids(self) -> str:
+        """Take one step of the search for the ids that samples miss. Return the problem that it has found, or ""."""
+        located = [each for each in self.partitions.values() if each.is_located]
+        clashes = await self.id_search.step(located, self._schemas.differing)
+        return describe_clashes(clashes) if clashes else ""
 
     def refuse_problems(self) -> None:
         if problems := [*self.problems, *self.check_failures]:
@@ -326,11 +326,11 @@ class Mirror:
     async def _copy_groups_and_records(self) -> None:
         """Records are copied for as long as the rest takes, which is long for many groups or keys."""
         async with asyncio.TaskGroup() as tasks:
-            rest = tasks.create_task(self._copy_groups_and_compare_keys())
+            rest = tasks.create_task(self._copy_groups_and_check_records())
             while not rest.done():
                 await self.copy_records()
 
-    async def _copy_groups_and_compare_keys(self) -> None:
+    async def _copy_groups_and_check_records(self) -> None:
         await self.copy_groups()
         for what, copy in (("the configs of groups", self.copy_group_configs), ("the replays", self.copy_replays)):
             try:
@@ -340,6 +340,11 @@ class Mirror:
         # The next `refresh` reports a ledger that cannot be read.
         with suppress(KafkaError):
             await self.compare_keys()
+        try:
+            if problem := await self.search_schema_ids():
+                self.note(f"the switch will be refused: {problem}")
+        except KafkaError as error:
+            self._group_failures.append(f"the records are not searched for schema ids: {describe_failure(error)}")
 
     async def copy_groups(self) -> None:
         try:

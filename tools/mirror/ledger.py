@@ -55,6 +55,8 @@ class Kind(StrEnum):
     GAP = "gap"
     #: Below this offset, the mirror has since compared the partition's keys with those of the source.
     COMPARED = "compared"
+    #: How far the partition's records have been searched for schema ids.
+    SEARCHED = "searched"
 
 
 #: The owner of these items is the source's cluster id.

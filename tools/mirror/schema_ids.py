@@ -81,16 +81,26 @@ def _with_other_imports(theirs: Collection[_Version], ours: Collection[_Version]
     return found
 
 
+def describe_clashes(names: set[str]) -> str:
+    return (
+        f"the destination's registry would misread copied records: {some_of(names)} there -> import unknown "
+        "schemas with their ids, or keep the source's registry for these topics and add --skip-schemas"
+    )
+
+
 class SchemaIds:
     def __init__(self, source: BackupAdmin, destination: BackupAdmin, note: Callable[[str], None]) -> None:
         self._theirs, self._ours = _Registry(source), _Registry(destination)
         self._note = note
         self._used_ids = UsedIds(source)
+        #: The ids that differed in the last call of `find_problems`, each with its description.
+        self.differing: dict[str, str] = {}
 
     async def find_problems(
-        self, source: MetadataImage, destination: MetadataImage, topics: Collection[str], *, searches: bool = False
+        self, source: MetadataImage, destination: MetadataImage, topics: Collection[str]
     ) -> dict[str, str]:
         """Return a sentence for each of `topics` whose records may be misread. Raises BackupError and KafkaError."""
+        self.differing = {}
         original, own = source.topic(SCHEMAS_TOPIC), destination.topic(SCHEMAS_TOPIC)
         if not topics or original is None:
             return {}
@@ -112,38 +122,24 @@ class SchemaIds:
         names, affected = set[str](), set[str]()
         misread = [each for each in versions if known.get(each.id) != each.content or each.place in misled]
         used = await self._sample(source, topics) if misread else {}
-        if misread and searches:
-            await self._search(source, topics, {each.id for each in misread})
-            used = await self._sample(source, topics)
         for each in misread:
             # A subject is named after its topic, or after a record type, which any topic may have.
             topic = each.subject.rpartition("-")[0]
             users = {name for name, ids in used.items() if each.id in ids}
             if topic in topics or not topic:
                 users.add(topic)
+            meaning = "another schema" if each.id in known else "unknown"
+            self.differing[each.id] = name = f"id {each.id} of {each.subject} is {meaning}"
             if users:
-                names.add(f"id {each.id} of {each.subject} is {'another schema' if each.id in known else 'unknown'}")
+                names.add(name)
                 affected |= users
         if misread and "" not in affected and set(topics) - affected:
             self._note(
-                f"the two registries differ in {some_of({f'id {each.id}' for each in misread})}, so --switch searches "
-                "the records for these ids -> keep the source's registry for topics that hold records of other "
-                "topics, such as dead letters"
+                f"the two registries differ in {some_of({f'id {each.id}' for each in misread})}, so the mirror "
+                "searches all copied records for these ids, and --switch searches the rest -> if the topics have no "
+                "schemas or keep the source's registry, --skip-schemas skips the search"
             )
-        problem = (
-            f"the destination's registry would misread copied records: {some_of(names)} there -> import unknown "
-            "schemas with their ids, or keep the source's registry for these topics and add --skip-schemas"
-        )
-        return dict.fromkeys(topics if "" in affected else affected, problem)
-
-    async def _search(self, source: MetadataImage, topics: Collection[str], ids: set[str]) -> None:
-        with at_source():
-            unread = await self._used_ids.search([each for each in map(source.topic, topics) if each is not None], ids)
-        if unread:
-            self._note(
-                f"there was no time to search all records of {some_of(unread)} for the schema ids that differ -> if "
-                "these topics hold records of other topics, such as dead letters, keep the source's registry for them"
-            )
+        return dict.fromkeys(topics if "" in affected else affected, describe_clashes(names))
 
     async def _sample(self, source: MetadataImage, topics: Collection[str]) -> dict[str, set[str]]:
         with at_source():

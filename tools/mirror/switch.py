@@ -218,8 +218,8 @@ async def _complete_copy(mirror: Mirror) -> tuple[_Offsets, _Producers, int]:
     await sleep(_QUIET_S)
     await _check_stopped(mirror, ends)
     await _catch_up(mirror)
+    await _finish_id_search(mirror)
     uncompared = await mirror.compare_keys()
-    await mirror.search_schema_ids()
     await _refuse_problems(mirror)
     groups = await _final_groups(mirror)
     await _compare(mirror, ends)
@@ -287,6 +287,15 @@ async def _catch_up(mirror: Mirror) -> None:
         if mirror.copied_bytes > copied_bytes:
             deadline = cluster.deadline(_STALL_MS)
         await mirror.refresh()
+
+
+async def _finish_id_search(mirror: Mirror) -> None:
+    """Call this right after `_catch_up`, which leaves every partition located at its end."""
+    while True:
+        if problem := await mirror.search_schema_ids():
+            raise MirrorError(problem)
+        if not mirror.id_search.remaining:
+            return
 
 
 async def _final_groups(mirror: Mirror) -> dict[str, GroupOffsets]:

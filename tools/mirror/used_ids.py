@@ -1,6 +1,5 @@
 """Finds the schema ids in a topic's records. A dead-letter topic has the ids of other topics, and no subject."""
 
-from collections.abc import Collection
 from typing import Final
 
 from client.offsets import EARLIEST, LATEST
@@ -12,12 +11,9 @@ from cluster.records.record import decode_records
 from cluster.seams import Buffer
 from tools.backup.calls import BackupAdmin
 from tools.backup.fetched_batches import whole_batches
-from tools.backup.records import RecordReader
 
 _SAMPLE_BYTES: Final = 64 * 1024
 _LAST_OFFSETS: Final = 100
-#: The producers are stopped during a search.
-_SEARCH_MS: Final = 10_000
 #: A 64-bit number from 2^24 on begins like a schema id. Among many numbers, one would match by chance.
 _LONG_BYTES: Final = 8
 
@@ -39,29 +35,12 @@ class UsedIds:
                     sampled[key] = {each for at in offsets for each in await self._ids_at(key, topic.topic_id, at)}
         return set().union(*sampled.values())
 
-    async def search(self, topics: Collection[TopicImage], wanted: set[str]) -> set[str]:
-        """Add the `wanted` ids of all records to the samples, and return the topics for which the time was too short.
-
-        The shortest partitions come first, as dead letters are few. Raises BackupError and KafkaError.
-        """
-        topic_ids = {TopicPartition(it.name, n): it.topic_id for it in topics for n in range(len(it.partitions))}
-        starts, ends = [await self._admin.offsets_at(topic_ids, each) for each in (EARLIEST, LATEST)]
-        lengths = {key: length for key in topic_ids if (length := ends[key].offset - starts[key].offset)}
-        keys, deadline = sorted(lengths, key=lambda key: lengths[key]), self._admin.cluster.deadline(_SEARCH_MS)
-        for index, key in enumerate(keys):
-            found = self._sampled.setdefault(topic_ids[key], {}).setdefault(key, set())
-            async for batch in RecordReader(self._admin, key, topic_ids[key]).batches():
-                if not deadline.remaining_ms():
-                    return {each.topic for each in keys[index:]}
-                found |= wanted & _ids_in(*batch, skips_longs=True)
-        return set()
-
     async def _ids_at(self, key: TopicPartition, topic_id: Uuid, offset: int) -> set[str]:
         batches = whole_batches(key, await self._admin.fetch_batches(key, topic_id, offset, -1, _SAMPLE_BYTES))
-        return {each for position, header in iterate_batches(batches) for each in _ids_in(batches, header, position)}
+        return {each for position, header in iterate_batches(batches) for each in ids_in(batches, header, position)}
 
 
-def _ids_in(batches: Buffer, header: BatchHeader, position: int, *, skips_longs: bool = False) -> set[str]:
+def ids_in(batches: Buffer, header: BatchHeader, position: int, *, skips_longs: bool = False) -> set[str]:
     if header.is_control or not header.record_count:
         return set()
     return {
