@@ -66,6 +66,7 @@ _LONG_STORIES = _in(
     "sim",
     """test_lasting.py::test_the_cluster_goes_on_beside_each_kind_of_lasting_fault
     test_differing_nodes.py::test_one_wrong_value_does_no_harm test_setting_ranges.py
+    test_backups.py::test_a_fault_that_is_planted_in_the_backup_is_found
     test_registries.py::test_a_fault_that_is_planted_in_the_registry_is_found
     test_quorum_storms.py::test_storms_make_voters_of_the_unmodified_library_apply_different_commands""",
 )

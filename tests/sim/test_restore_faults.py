@@ -11,6 +11,7 @@ from cluster.bucket import names
 from cluster.bucket.bucket import Bucket
 from cluster.bucket.manifest import RemoteManifest
 from cluster.ids import TopicPartition
+from tests.sim.backups import restore_folder
 from tests.sim.test_restore_points import COMPACTED, COPYING, lost_after, next_point
 from tests.sim.test_tiered_changes import restore
 from tests.sim.tiered_cluster import T0, TieredCluster, values
@@ -21,7 +22,7 @@ from tools.backup.bucket_restore import BucketRestore
 from tools.backup.folder import Folder
 from tools.backup.manifest import BackupError
 from tools.backup.progress import Progress
-from tools.backup.restore import Restore, RestoreOptions
+from tools.backup.restore import RestoreOptions
 
 TIERED = TopicPartition("tiered", 0)
 
@@ -173,13 +174,6 @@ def test_a_restore_refuses_two_histories_until_one_is_chosen(later_commits):
         assert await lab.read() == values(range(5))
 
     TieredCluster(seed=3, objects=other | wanted).run(choose)
-
-
-async def restore_folder(lab, path):
-    with (folder := Folder(path)).for_reading() as manifest:
-        work = Restore(lab.admin, folder, manifest, RestoreOptions(), Progress())
-        await work.prepare()
-        await work.write()
 
 
 @pytest.fixture
