@@ -127,8 +127,8 @@ PIECES = (
     Piece("stories", GATE, f"PYTHONHASHSEED=0 {_ON_ALL_CORES}", ("tests/sim",), lane=BACKGROUND),
     Piece("newest-applications", GATE, "make newest-applications", lane=BACKGROUND),
     Piece("untimed-units", GATE, _ON_ALL_CORES, _UNTIMED_UNITS, lane=BACKGROUND),
-    # These mix many workloads, and seed 23 also checks that a run is deterministic.
-    Piece("mixed-seeds", GATE, "make sim SEED=14 COUNT=10 DURATION=15 JOBS=2", lane=BACKGROUND),
+    # These mix many workloads. Seed 12 reaches the limit of standing tasks, and seed 23 checks for determinism.
+    Piece("mixed-seeds", GATE, "make sim SEED=12 COUNT=12 DURATION=15 JOBS=2", lane=BACKGROUND),
     Piece("long-units", GATE, _ON_ALL_CORES, ("tests/unit",), packages=("prometheus",)),
     Piece("older-upgrades", ALL, tests=_OLDER_UPGRADES, may_skip=False),
     Piece(
