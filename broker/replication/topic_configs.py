@@ -18,7 +18,7 @@ from cluster.metadata.records import ResourceType
 from cluster.metadata.releases import V0_3
 from cluster.metadata.remote_log import COPY_DISABLE, ENABLE, SAME_AS_TOTAL
 from cluster.metadata.store_history import without_history
-from cluster.metadata.topic_names import INTERNAL_TOPICS, MIRROR_LEDGER, SCHEMAS
+from cluster.metadata.topic_names import INTERNAL_TOPICS, MIRROR_LEDGER, REPLAY_LEDGER, SCHEMAS
 from cluster.records.batch import TimestampType
 from cluster.records.compression import CompressionType
 
@@ -45,7 +45,7 @@ LEGACY_BATCH_BYTES_MAX = 32 * 2**20
 #: The number of distinct configs that are cached.
 CACHE_SIZE_MAX = 1000
 #: These describe the records of other topics, and must be as durable as those.
-STATE_TOPICS = INTERNAL_TOPICS | {MIRROR_LEDGER, SCHEMAS}
+STATE_TOPICS = INTERNAL_TOPICS | {MIRROR_LEDGER, REPLAY_LEDGER, SCHEMAS}
 _FLUSH_MESSAGES = "flush.messages"
 
 

@@ -29,9 +29,10 @@ def test_a_codec_has_its_own_level() -> None:
         assert configs.log_config(MetadataImage(), "t").compression_level == level
 
 
-def test_the_internal_topics_are_flushed_only_while_another_topic_is() -> None:
+def test_the_topics_with_state_are_flushed_only_while_another_topic_is() -> None:
+    state_topics = (*INTERNAL_TOPICS, "_schemas", "__blumfeld_mirror", "_blumfeld_replays")
     configs = TopicConfigs(BrokerProperties.of({}), 1)
-    for value, expected in (("2", set()), ("1", {"payments", *INTERNAL_TOPICS}), ("1000", set())):
+    for value, expected in (("2", set()), ("1", {"payments", *state_topics}), ("1000", set())):
         image = MetadataImage(configs={(ResourceType.TOPIC, "payments"): {"flush.messages": value}})
-        topics = ("payments", "clicks", *INTERNAL_TOPICS)
+        topics = ("payments", "clicks", *state_topics)
         assert {each for each in topics if configs.replication_config(image, each).group_commit} == expected
