@@ -269,6 +269,7 @@ def stored(directory, *logs):
     """Close the logs and return the contents of their segments, indexes and producer snapshots."""
     for log in logs:
         log.finish()
+        log.files.settle(log.directory)
         log.close()
     return {path.relative_to(directory): path.read_bytes() for path in Path(directory).rglob("0000*")}
 
