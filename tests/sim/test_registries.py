@@ -8,9 +8,10 @@ import pytest
 from node.registry import store
 from node.registry.state import State
 from node.registry.store import Store
+from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.levels import ALL, LEVEL_VARIABLE
 from tests.sim.applications.planted import Fault
-from tests.sim.registries import PROPERTIES, Registries
+from tests.sim.registries import PROPERTIES, Instance, Registries
 
 IS_ALL = os.environ.get(LEVEL_VARIABLE) == ALL
 FAULTS = [
@@ -47,6 +48,22 @@ def test_an_acknowledged_id_or_version_keeps_its_meaning(seed, log):
 def test_an_acknowledged_id_survives_a_power_cut_of_all_machines_if_any_topic_is_flushed():
     registries = Registries(0)
     registries.run(registries.power_cut_story)
+
+
+@known_fault
+def test_a_first_schema_is_not_acknowledged_with_one_required_replica_while_a_broker_is_down():
+    registries, minimums = Registries(0), []
+
+    async def story(_):
+        registries.world.kill(registries.world.machines[3], "broker")
+        await registries.until(lambda: not registries.image.brokers[3].active)
+        instance = Instance(registries.world, "registry", registries.random)
+        status, _ = await instance.call("POST /subjects/a/versions", schema='"int"')
+        if status == 200:
+            minimums.append(registries.image.topic_config("_schemas")["min.insync.replicas"])
+
+    registries.run(story)
+    assert "1" not in minimums, KNOWN_FAULT
 
 
 def test_a_quota_for_reads_only_delays_requests():

@@ -10,6 +10,7 @@ import pytest
 
 from client import Consumer, RebalanceListener
 from cluster.config.values import ConfigError
+from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.unit.client.consumer.test_consumer import fill
 from tests.unit.client.consumer.test_group_consumer import A, B, run, settings
 
@@ -235,6 +236,22 @@ def test_a_late_mark_of_a_deleted_topic_skips_no_unread_record_of_the_new_topic(
             assert [record.value for record in await consumer.poll(60_000)] == [b"new"]
             consumer.store_offsets(last)
         assert committed(fake) is None
+
+    run(scenario)
+
+
+@known_fault
+def test_a_late_mark_of_a_deleted_topic_commits_no_unmarked_record_of_the_new_topic():
+    async def scenario(fake):
+        async with Consumer(settings(fake, enable_auto_offset_store=False)) as consumer:
+            consumer.assign([A])
+            *_, last = await consumer.poll(10_000)
+            fill(log := fake.add_topic("orders").logs[0], "first")
+            assert [record.value for record in await consumer.poll(60_000)] == [b"first"]
+            consumer.store_offsets(last)
+            fill(log, "second")
+            assert [record.value for record in await consumer.poll(60_000)] == [b"second"]
+        assert committed(fake) is None, KNOWN_FAULT
 
     run(scenario)
 
