@@ -1,17 +1,25 @@
 """A backup that reports success keeps the promises of docs/backup.md, and a backup without faults succeeds."""
 
+import asyncio
 import os
 from functools import partial
 
 import pytest
 
 from broker.api.backup.commit_holds import CommitHoldsApi
+from client.admin.admin import NewTopic
+from client.producer.producer import Producer
+from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.levels import ALL, LEVEL_VARIABLE
 from tests.sim.applications.planted import Fault
-from tests.sim.backups import PROPERTIES, Backups
+from tests.sim.backups import CONFIGS, PROPERTIES, TABLE, Backups, read, restore_folder, table_of
 from tests.sim.story_cluster import StoryCluster
+from tools.backup import calls
+from tools.backup.backup import back_up
+from tools.backup.folder import Folder
 from tools.backup.group_reader import GroupReader
 from tools.backup.partition_copier import PartitionCopier
+from tools.backup.progress import Progress
 
 IS_ALL = os.environ.get(LEVEL_VARIABLE) == ALL
 FAULTS = [
@@ -41,3 +49,38 @@ def test_a_restore_has_what_the_last_successful_backup_has_promised(seed, tmp_pa
 def test_a_fault_that_is_planted_in_the_backup_is_found(fault, tmp_path):
     with fault.planted(), pytest.raises(AssertionError, match=r"^backup: "):
         run(tmp_path, *range(40))
+
+
+@known_fault
+def test_a_backup_that_outlasts_a_tombstone_restores_no_deleted_key(tmp_path, monkeypatch):
+    monkeypatch.setattr(calls, "CHUNK_BYTES", 1)
+
+    async def back_up_slowly(lab):
+        async def write(key, value):
+            await (await producer.send(TABLE.topic, value, key=key))
+
+        async def fetch_slowly(*arguments):
+            """The first fetch has the key's value. Compaction removes the tombstone before the second."""
+            admin.fetch_batches = fetch
+            data = await fetch(*arguments)
+            for number in range(10):
+                await asyncio.sleep(1)
+                await write(b"%d" % number, b"later")
+            return data
+
+        for key, configs in CONFIGS.items():
+            await lab.admin.create_topic(NewTopic(name=key.topic, partitions=1, replication_factor=3, configs=configs))
+        producer, admin = lab.client(Producer, linger_ms=0), lab.client(calls.BackupAdmin)
+        await write(b"deleted", b"value")
+        await write(b"deleted", None)
+        fetch, admin.fetch_batches = admin.fetch_batches, fetch_slowly
+        assert (await back_up(admin, Folder(tmp_path), Progress())).manifest.is_complete
+
+    async def restore(lab):
+        await restore_folder(lab, tmp_path)
+        restored.update(table_of((await read(lab))[1][TABLE]))
+
+    restored = {}
+    StoryCluster(PROPERTIES).run(back_up_slowly)
+    StoryCluster(PROPERTIES).run(restore)
+    assert b"deleted" not in restored, KNOWN_FAULT
