@@ -18,6 +18,7 @@ from tests.e2e.harness import blumfeld, wait_for
 from tests.e2e.mirroring import batches, following
 from tests.e2e.test_backup import write
 from tests.e2e.test_mirror import command, commands_of, copy, side, with_mirror
+from tests.known_faults import KNOWN_FAULT, known_fault
 from tools.mirror import id_search
 from tools.mirror import switch as switching
 from tools.mirror.follower import Mirror
@@ -160,6 +161,13 @@ def test_a_clash_stops_the_switch_however_long_the_search_takes_until_its_record
         assert "in buried, id 1 of orders-value is another schema" in pair.refusal("--topic", "buried")
     pair.old.admin.delete_records({TopicPartition("buried", 0): searched_offsets[-1] + 1})
     pair.run(f"{commands_of('The steps')[-1]} --topic buried")
+
+
+@known_fault
+def test_a_clash_in_a_value_of_eight_bytes_stops_the_switch(pair):
+    assert register(pair.old, "orders", "cents") == register(pair.new, "weather", "celsius")
+    bury(pair.old, "buried", b"\0\0\0\0\1\x80\x80\1")
+    assert command(pair.old, pair.new, "--switch", "--topic", "buried").exit_code == 1, KNOWN_FAULT
 
 
 def test_a_switch_searches_only_what_the_following_mirror_has_left(pair, searched_offsets):
