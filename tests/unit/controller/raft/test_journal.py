@@ -2,6 +2,7 @@
 
 import itertools
 import random
+from contextlib import suppress
 
 import pytest
 
@@ -261,6 +262,27 @@ def test_a_crash_during_a_trim_leaves_the_old_or_the_new_log(power: bool) -> Non
         assert again.first.index in (1, 20)
         assert again.last.index == 50
     assert step > 4
+
+
+@pytest.mark.parametrize("rewrite", [Journal.rewrite, lambda it: it.trim(20), lambda it: it.reset(55, 1)])
+def test_what_is_synced_after_a_kill_during_a_rewrite_survives_a_later_power_cut(rewrite) -> None:
+    for seed in range(10):
+        for step in itertools.count(1):
+            disk = VoterDisk(seed)
+            journal = new_journal(disk)
+            fill(journal, 50)
+            sync_each(journal.barrier())
+            disk.countdown = step
+            with suppress(ProcessExit):
+                sync_each(rewrite(journal))
+                break
+            again = reopened(disk)
+            again.set_term(2, 3)
+            fill(again, 60, 2)
+            sync_each(again.barrier())
+            disk.medium.lose_power()
+            assert state(reopened(disk)) == state(again), (seed, step)
+        assert step > 4
 
 
 def test_a_trimmed_journal_keeps_term_vote_and_membership() -> None:
