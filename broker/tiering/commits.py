@@ -59,7 +59,8 @@ class Commits:
         """Raises KafkaError."""
         (error,) = await self.commit_all([item], timeout_ms)
         if error is not None:
-            raise error
+            # Raising `error` itself would make a reference cycle with this frame.
+            raise KafkaError(error.code, error.message)
 
 
 def _error(code: ErrorCode, message: str) -> KafkaError | None:
