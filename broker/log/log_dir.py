@@ -437,6 +437,8 @@ def open_log_dir(disk: Disk, *, cluster_id: str, node_id: int, new_directory_id:
     except BlockingIOError as error:
         raise WrongDirectory("another process is using this log directory") from error
     try:
+        # An earlier process may have died between renaming or deleting a file and syncing the directory.
+        disk.fsync_dir(names.ROOT)
         meta = claim_directory(disk, cluster_id, node_id, new_directory_id)
         return LogDir(disk, lock, meta, _read_directory(disk))
     except BaseException:

@@ -52,6 +52,7 @@ def copy_voter(source: Disk, target: Disk, node_id: int) -> Identity:
     journal = Journal(source, JOURNAL, identity)
     journal.recover()
     target.mkdir(_DIRECTORY)
+    target.fsync_dir("")
     for path in _OTHER_FILES:
         content = read_file(source, path, RaftSettings().snapshot_bytes_max)
         if content is not None:

@@ -119,6 +119,7 @@ def run_controller(config: NodeConfig, wrap_net: NetWrapper | None, channel: Cha
         disk = HostDisk(
             os.path.join(config.log_dir, CONTROLLER_DIRECTORY), is_private=True, log_dir=HostDisk(config.log_dir)
         )
+        disk.sync_parents()
         server = ControllerServer(
             config=config,
             net=net if wrap_net is None else wrap_net(net),
@@ -159,6 +160,7 @@ def run_broker(
         spawner = TaskSpawner(_fail_stop)
         net, auth = _build_net("broker", config, spawner)
         disk = HostDisk(config.log_dir)
+        disk.sync_parents()
         if not disk.can_write_back_ranges():
             log.info("%s is not on ext4, XFS or btrfs, so logs are written back with full syncs", config.log_dir)
         tls_ports = _tls_ports(config, auth)

@@ -116,7 +116,7 @@ def copy_metadata(source: Disk, target: Disk, node_id: int) -> None:
     if owner is not None and (owner.founding_id or ZERO_UUID) != read_founding_id(_metadata_disk(source)):
         reset_node(target)
     _rename_metadata(target)
-    target.mkdir(CONTROLLER_DIRECTORY)
+    _metadata_disk(target).sync_parents()
     try:
         copy_voter(_metadata_disk(source), _metadata_disk(target), node_id)
     except StorageCorrupt as error:

@@ -1,6 +1,8 @@
 """A log directory belongs to one node of one cluster, records clean shutdowns, and keeps its partitions separate."""
 
+import itertools
 import shutil
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -10,6 +12,8 @@ from broker.log.files import FileCache
 from broker.log.log_dir import LogDir, WrongDirectory, open_log_dir
 from cluster.host.disk import HostDisk
 from cluster.ids import TopicPartition, Uuid
+from tests.sim.loop import ProcessExit
+from tests.unit.broker.log.cleaner.test_cleaner_crash import Machine
 from tests.unit.broker.log.logs import (
     CLUSTER,
     DIRECTORY_ID,
@@ -276,3 +280,22 @@ def test_a_log_that_never_had_a_record_is_not_corrupt_if_its_file_is_lost_after_
     logs.load(lambda _: LogConfig())
     assert (damaged_logs(logs), logs.logs[name].log_end_offset) == ([], 0)
     logs.abandon()
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_a_power_cut_takes_back_nothing_that_a_start_after_a_kill_has_found(seed: int) -> None:
+    for step in itertools.count(1):
+        machine = Machine(seed)
+        machine.directory.create_partition(PARTITION, TOPIC_ID, SMALL)
+        write_catalog(machine.directory)
+        machine.disk.countdown = step
+        with suppress(ProcessExit):
+            machine.directory.store_founding_id(OTHER_ID)
+            machine.directory.close(5)
+            open_log_dir(machine.disk, cluster_id=CLUSTER, node_id=1, new_directory_id=DIRECTORY_ID)
+            break
+        machine.restart(power_loss=False)
+        meta = machine.directory.meta
+        machine.restart(power_loss=True)
+        assert (machine.directory.meta, machine.directory.previous_broker_epoch) == (meta, None), step
+    assert step > 10

@@ -55,3 +55,10 @@ def test_the_disk_syncs(tmp_path, synced, sync, path):
 def test_the_directory_store_syncs_an_object_and_then_each_of_its_directories(tmp_path, synced):
     asyncio.run(DirectoryStore(str(tmp_path)).put("a/b/object", b"content"))
     assert synced == [state_of(tmp_path / each) for each in ("a/b/object", "a/b", "a", "")]
+
+
+def test_the_disk_syncs_the_names_that_lead_to_its_root(tmp_path, synced):
+    (tmp_path / "volume").mkdir()
+    (tmp_path / "link").symlink_to("volume")
+    HostDisk(str(tmp_path / "link/node/metadata")).sync_parents()
+    assert synced[:3] == [state_of(tmp_path / each) for each in ("volume/node", "volume", "")]

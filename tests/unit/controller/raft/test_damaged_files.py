@@ -206,8 +206,9 @@ def test_histories_that_an_old_disk_snapshot_has_split_are_named_and_the_cure_wo
         if failures:
             await story.halt()
             for node_id in (restored, lagging):
-                story.disks[node_id] = VoterDisk()
+                story.disks[node_id] = VoterDisk(forgotten + node_id)
                 copy_voter(story.disks[intact], story.disks[node_id], node_id)
+                story.disks[node_id].medium.lose_power()
             await story.start()
         else:
             # The intact voter leads, and its snapshot has replaced entries that it can no longer compare.
