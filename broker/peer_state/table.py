@@ -35,7 +35,7 @@ class _Broker:
     is_down: bool | None = None
     #: When the first of the calls began that have all failed while the broker was unfenced.
     failing_since_ms: int | None = None
-    #: When the broker closed its stream, unless it has responded or opened another since.
+    #: When the broker closed its stream, unless it has opened another since, or responded to a later call.
     hung_up_ms: int | None = None
 
     @property
@@ -140,7 +140,9 @@ class PeerTable:
         row.failing_since_ms = None
         if asked_ms >= row.asked_ms:
             heard_ms = self.clock.now_ms() if is_prompt else row.heard_ms
-            self._brokers[broker.broker_id] = _Broker(asked_ms, heard_ms, metadata_offset)
+            # The last response of a killed broker can arrive after the end of its stream.
+            hung_up_ms = row.hung_up_ms if row.hung_up_ms is not None and asked_ms < row.hung_up_ms else None
+            self._brokers[broker.broker_id] = _Broker(asked_ms, heard_ms, metadata_offset, hung_up_ms=hung_up_ms)
         if is_prompt:
             self._on_clock(broker.broker_id, broker.machine, wall_ms)
 

@@ -216,6 +216,8 @@ def a_killed_container(nodes, rng, tls):
 def the_last_node_alive(nodes, rng, tls, way="addresses"):
     """The others are processes, whose ports then refuse, or containers, whose addresses are silent."""
     cluster, survivor = SlowCluster(nodes, 6, way, tls=tls), rng.choice(IDS)
+    # A closed stream counts only from a broker whose view has been read, which can take one round of polling.
+    time.sleep(3)
     for n in set(IDS) - {survivor}:
         cluster.links.silent_ports.update(cluster.ports(n))
         nodes.kill(n)

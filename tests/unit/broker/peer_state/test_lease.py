@@ -125,6 +125,8 @@ def test_the_last_node_alive_goes_on_with_acks_1(tmp_path):
         ("respond close fail stall", False),
         ("respond close respond fail", False),
         ("respond wait close fail", False),
+        ("respond tick close respond-late fail", True),
+        ("respond close tick tick respond-late fail", False),
         ("respond stall close fail", False),
         ("respond close open fail", False),
         ("respond fail", False),
@@ -135,6 +137,8 @@ def test_silent_followers_are_dead_only_if_they_closed_their_streams_within_the_
     peers, clock = leader.peers, leader.clock
     actions = {
         "respond": lambda broker: peers.on_response(broker, clock.now_ms(), WALL_MS, 10),
+        "respond-late": lambda broker: peers.on_response(broker, clock.now_ms() - 2 * TICK_MS, WALL_MS, 10),
+        "tick": lambda _: None,
         "open": lambda broker: peers.on_stream_opened(broker.broker_id),
         "close": lambda broker: peers.on_stream_broken(broker.broker_id),
         "fail": lambda broker: peers.on_failure(broker, clock.now_ms(), is_port_closed=False),
