@@ -9,7 +9,6 @@ import pytest
 from broker.api.backup.commit_holds import CommitHoldsApi
 from client.admin.admin import NewTopic
 from client.producer.producer import Producer
-from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.levels import ALL, LEVEL_VARIABLE
 from tests.sim.applications.planted import Fault
 from tests.sim.backups import CONFIGS, PROPERTIES, TABLE, Backups, read, restore_folder, table_of
@@ -51,7 +50,6 @@ def test_a_fault_that_is_planted_in_the_backup_is_found(fault, tmp_path):
         run(tmp_path, *range(40))
 
 
-@known_fault
 def test_a_backup_that_outlasts_a_tombstone_restores_no_deleted_key(tmp_path, monkeypatch):
     monkeypatch.setattr(calls, "CHUNK_BYTES", 1)
 
@@ -83,4 +81,27 @@ def test_a_backup_that_outlasts_a_tombstone_restores_no_deleted_key(tmp_path, mo
     restored = {}
     StoryCluster(PROPERTIES).run(back_up_slowly)
     StoryCluster(PROPERTIES).run(restore)
-    assert b"deleted" not in restored, KNOWN_FAULT
+    assert b"deleted" not in restored
+
+
+def test_a_quiet_log_with_gaps_is_backed_up_although_its_tombstones_expire_at_once(tmp_path, monkeypatch):
+    monkeypatch.setattr(calls, "CHUNK_BYTES", 1)
+
+    async def story(lab):
+        configs = CONFIGS[TABLE] | {"delete.retention.ms": "0"}
+        await lab.admin.create_topic(NewTopic(name=TABLE.topic, partitions=1, replication_factor=3, configs=configs))
+        producer = lab.client(Producer, linger_ms=0)
+        for key in "abbcdde":
+            await (await producer.send(TABLE.topic, b"value", key=key))
+            await asyncio.sleep(1)
+        manifest = (await back_up(lab.client(calls.BackupAdmin), folder := Folder(tmp_path), Progress())).manifest
+        chunks = folder.read(*manifest.partitions.values(), TABLE)
+        assert [each.base_offset for chunk in chunks for _, each in chunk.batches if each.record_count] == [
+            0,
+            2,
+            3,
+            5,
+            6,
+        ]
+
+    StoryCluster(PROPERTIES).run(story)

@@ -47,6 +47,8 @@ _OVERTAKEN_CUTS_MAX: Final = 5
 _COMPACTED_BYTES_MIN: Final = 64 * 2**20
 
 _Copies = dict[TopicIdPartition, PartitionCopy]
+#: The configs that govern compaction, by topic.
+_Configs = Mapping[str, Mapping[str, str]]
 
 
 class DeletedTopics(NamedTuple):
@@ -247,11 +249,19 @@ async def _copy(
 ) -> Manifest:
     progress.begin("reading the groups and end offsets")
     cut = await next_cut()
-    copies = await _reusable_copies(admin, folder, cut, None if full else previous)
+    configs, began_ms = await _compaction_configs(admin, cut), cut.taken_ms
+    copies = _reusable_copies(folder, cut, configs, None if full else previous)
+
+    def new_copier(key: TopicIdPartition, name: TopicPartition) -> PartitionCopier:
+        kept_ms = _delete_retention_ms(configs, name)
+        return PartitionCopier(
+            admin, folder, progress, name, key.topic_id, copies[key], delete_retention_ms=kept_ms, run_began_ms=began_ms
+        )
+
     damaged: set[TopicPartition] = set()
     for attempt in range(1, _CUTS_MAX + 1):
         cut = replace(cut, skipped=cut.skipped | damaged)
-        outdated, unreadable = await _copy_to(admin, folder, progress, cut, copies, skip_offline=skip_offline)
+        outdated, unreadable = await _copy_to(admin, new_copier, progress, cut, copies, skip_offline=skip_offline)
         damaged |= unreadable
         cut = replace(cut, skipped=cut.skipped | damaged)
         overtaken = _overtaken(cut, copies)
@@ -284,8 +294,7 @@ def _overtaken(cut: Cut, copies: _Copies) -> frozenset[TopicPartition]:
     )
 
 
-async def _reusable_copies(admin: BackupAdmin, folder: Folder, cut: Cut, previous: Manifest | None) -> _Copies:
-    """Return for each partition the copy that this run extends, which is empty if it must be copied whole."""
+async def _compaction_configs(admin: BackupAdmin, cut: Cut) -> _Configs:
     resources = [ConfigResource(ResourceType.TOPIC, topic.name) for topic in user_topics(cut.metadata)]
     configs: dict[str, dict[str, str]] = {}
     described = await admin.describe_configs(resources, names=("cleanup.policy", "delete.retention.ms"))
@@ -294,14 +303,22 @@ async def _reusable_copies(admin: BackupAdmin, folder: Folder, cut: Cut, previou
             configs[resource.name] = {entry.name: entry.value or "" for entry in entries}
         elif entries.code is not ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
             raise entries
+    return configs
+
+
+def _delete_retention_ms(configs: _Configs, name: TopicPartition) -> int:
+    return int(configs.get(name.topic, {}).get("delete.retention.ms", 0))
+
+
+def _reusable_copies(folder: Folder, cut: Cut, configs: _Configs, previous: Manifest | None) -> _Copies:
+    """Return for each partition the copy that this run extends, which is empty if it must be copied whole."""
     copies = {}
     for key, name in user_partitions(cut.metadata):
-        config = configs.get(name.topic, {})
-        compacts = is_compacted(config)
+        compacts = is_compacted(configs.get(name.topic, {}))
         copy = PartitionCopy()
         if previous is not None and key in previous.partitions and folder.has_files_of(previous.partitions[key]):
             copy = previous.partitions[key]
-            age_ms, retention_ms = cut.taken_ms - previous.taken_ms, int(config.get("delete.retention.ms", 0))
+            age_ms, retention_ms = cut.taken_ms - previous.taken_ms, _delete_retention_ms(configs, name)
             # The age of a copy that the previous run skipped is unknown.
             is_recent = name not in previous.skipped and can_extend_compacted(copy, age_ms, retention_ms)
             if (compacts or copy.is_compacted) and not is_recent:
@@ -322,7 +339,13 @@ def can_extend_compacted(copy: PartitionCopy, age_ms: int, delete_retention_ms: 
 
 
 async def _copy_to(
-    admin: BackupAdmin, folder: Folder, progress: Progress, cut: Cut, copies: _Copies, *, skip_offline: bool
+    admin: BackupAdmin,
+    new_copier: Callable[[TopicIdPartition, TopicPartition], PartitionCopier],
+    progress: Progress,
+    cut: Cut,
+    copies: _Copies,
+    *,
+    skip_offline: bool,
 ) -> tuple[Mapping[TopicPartition, str], set[TopicPartition]]:
     """Extend `copies` to the cut.
 
@@ -339,7 +362,7 @@ async def _copy_to(
 
     async def copy_partition(partition: tuple[TopicIdPartition, TopicPartition]) -> None:
         key, name = partition
-        copier = PartitionCopier(admin, folder, progress, name, key.topic_id, copies[key])
+        copier = new_copier(key, name)
         try:
             await copier.run(cut.starts[name].offset, cut.ends[name])
         except KafkaError as error:

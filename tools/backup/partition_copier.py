@@ -1,11 +1,13 @@
 """Brings the copy of one partition up to the end offset of a cut."""
 
+import asyncio
 from dataclasses import replace
 from typing import Final
 
 from client.offsets import EARLIEST, OffsetAndTimestamp
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
+from cluster.records.batch import iterate_batches
 from cluster.seams import Buffer
 from tools.backup.calls import BackupAdmin
 from tools.backup.fetched_batches import checked_batches, has_diverged, whole_batches
@@ -23,7 +25,10 @@ class _LogChanged(Exception):
 
 
 class PartitionCopier:
-    """Extends `copy` once. Afterwards `copy` is a valid base for a later cut, and complete unless `outdated` is set."""
+    """Extends `copy` once. Afterwards `copy` is a valid base for a later cut, and complete unless `outdated` is set.
+
+    `run_began_ms` is when the backup took its first cut.
+    """
 
     def __init__(
         self,
@@ -33,6 +38,9 @@ class PartitionCopier:
         key: TopicPartition,
         topic_id: Uuid,
         copy: PartitionCopy,
+        *,
+        delete_retention_ms: int = 0,
+        run_began_ms: int = 0,
     ) -> None:
         self._admin = admin
         self._folder = folder
@@ -44,6 +52,11 @@ class PartitionCopier:
         self._position, self._epoch = copy.start_offset, -1
         #: The offset up to which this run extends the copy.
         self._end_offset = 0
+        self._clock = admin.cluster.clock
+        #: Until then, the log keeps each tombstone and marker for the records that this run has copied.
+        self._tombstones_until_ms = (run_began_ms if copy.files else self._clock.wall_ms()) + delete_retention_ms // 2
+        #: The copied records below this offset may have lost a tombstone or a marker in a later gap.
+        self._doubted_end_offset = 0
         self.copy = copy
         #: Why the copy does not show the partition as it was at the cut, or "" if it does.
         self.outdated = ""
@@ -61,6 +74,8 @@ class PartitionCopier:
                     pass
             self.copy = replace(self.copy, end_offset=self._end_offset)
             await self._finish_file()
+            if self._doubted_end_offset > self.copy.start_offset:
+                await self._compare_with_log(self._doubted_end_offset)
         except _LogChanged:
             self.outdated = self.outdated or "its log was truncated"
             self._discard()
@@ -119,7 +134,7 @@ class PartitionCopier:
             if header.next_offset > end.offset or header.leader_epoch > end.leader_epoch >= 0:
                 raise _LogChanged
             if has_gap:
-                self._on_gap(header.next_offset)
+                self._on_gap(began_at, header.next_offset)
             self._position, self._epoch = header.next_offset, header.leader_epoch
             size_bytes, last = size_bytes + header.size, header
         is_past_end = not records or size_bytes < len(records)
@@ -128,10 +143,10 @@ class PartitionCopier:
             self._writer.append(memoryview(records)[:size_bytes], last)
             self._progress.advance(self._position - began_at, size_bytes)
         if is_past_end and self._position < end.offset:
-            self._on_gap(end.offset)
+            self._on_gap(began_at, end.offset)
         return not is_past_end and self._position < end.offset
 
-    def _on_gap(self, end_offset: int) -> None:
+    def _on_gap(self, fetch_offset: int, end_offset: int) -> None:
         """Records below `end_offset` are missing. Compaction may have replaced them with records after the cut."""
         if end_offset > self.copy.end_offset:
             self.outdated = "compaction removed new records before they were copied"
@@ -139,6 +154,31 @@ class PartitionCopier:
                 # The gap may have held a tombstone or a marker for the records of an earlier run. The age of that run
                 # cannot rule this out, because the topic's config may have been another meanwhile.
                 raise _LogChanged
+            if self._clock.wall_ms() >= self._tombstones_until_ms:
+                self._doubted_end_offset = fetch_offset
+
+    async def _compare_with_log(self, end_offset: int) -> None:
+        """Raise _LogChanged unless the log still has all copied records below `end_offset`.
+
+        Compaction removes a tombstone or a marker only after the records that it applies to.
+        """
+        offset, missing = self.copy.start_offset, 0
+        for chunk in self._folder.read(self.copy, self._key):
+            missing += sum(each.record_count for _, each in chunk.batches if offset <= each.last_offset < end_offset)
+            await asyncio.sleep(0)
+        while offset < end_offset:
+            try:
+                data = await self._admin.fetch_batches(self._key, self._topic_id, offset, -1)
+            except KafkaError as error:
+                if error.code is not ErrorCode.OFFSET_OUT_OF_RANGE:
+                    raise
+                break
+            headers = [header for _, header in iterate_batches(whole_batches(self._key, data))]
+            missing -= sum(each.record_count for each in headers if each.last_offset < end_offset)
+            offset = headers[-1].next_offset if headers else end_offset
+        if missing:
+            self.outdated = "compaction went on during a copy that took more than half of delete.retention.ms"
+            raise _LogChanged
 
     async def _finish_file(self) -> None:
         if self._writer is not None:
