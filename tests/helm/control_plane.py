@@ -71,11 +71,12 @@ def control_plane(directory):
             " --service-account-issuer test --service-account-key-file accounts.key"
             " --service-account-signing-key-file accounts.key"
         )
-        wait_for(lambda: plane.find("/api/v1/namespaces/default"), "the API server", 300)
+        # The controller manager exits unless the API server is healthy within 10 s.
+        wait_for(lambda: plane.run("kubectl", "get", "--raw=/healthz", check=False).stdout or None, "API server", 300)
         common = "--kubeconfig config --secure-port 0 --leader-elect=false"
         start(
             f"kube-controller-manager {common} --controllers *,-node-lifecycle-controller --flex-volume-plugin-dir flex"
         )
         start(f"kube-scheduler {common}")
-        wait_for(lambda: plane.find("/api/v1/namespaces/default/serviceaccounts/default"), "the controllers", 300)
+        wait_for(lambda: plane.find("/api/v1/namespaces/default/serviceaccounts/default"), "controllers", 300)
         yield plane
