@@ -7,7 +7,8 @@ from functools import partial
 import pytest
 
 from broker.api.backup.commit_holds import CommitHoldsApi
-from client.admin.admin import NewTopic
+from broker.maintenance import compactor
+from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceType
 from client.producer.producer import Producer
 from tests.levels import ALL, LEVEL_VARIABLE
 from tests.sim.applications.planted import Fault
@@ -50,20 +51,34 @@ def test_a_fault_that_is_planted_in_the_backup_is_found(fault, tmp_path):
         run(tmp_path, *range(40))
 
 
-def test_a_backup_that_outlasts_a_tombstone_restores_no_deleted_key(tmp_path, monkeypatch):
+@pytest.mark.parametrize("cause", ["a slow copy", "a lowered retention", "a new leader"])
+def test_a_backup_that_outlasts_a_tombstone_restores_no_deleted_key(tmp_path, monkeypatch, cause):
+    def dirty_part_of(log, *, real=compactor.dirty_part_of, **options):
+        return None if log in uncompacted_logs else real(log, **options)
+
+    uncompacted_logs = []
+    monkeypatch.setattr(compactor, "dirty_part_of", dirty_part_of)
     monkeypatch.setattr(calls, "CHUNK_BYTES", 1)
 
     async def back_up_slowly(lab):
         async def write(key, value):
             await (await producer.send(TABLE.topic, value, key=key))
 
-        async def fetch_slowly(*arguments):
-            """The first fetch has the key's value. Compaction removes the tombstone before the second."""
-            admin.fetch_batches = fetch
-            data = await fetch(*arguments)
+        async def keep_tombstones(duration_ms):
+            change = ConfigChange("delete.retention.ms", str(duration_ms))
+            await lab.admin.alter_configs(ConfigResource(ResourceType.TOPIC, TABLE.topic), [change])
+
+        async def expire_tombstone():
+            await keep_tombstones(3000)
             for number in range(10):
                 await asyncio.sleep(1)
                 await write(b"%d" % number, b"later")
+
+        async def fetch_slowly(*arguments):
+            """The first fetch has the key's value. The log lacks the tombstone at the second."""
+            admin.fetch_batches = fetch
+            data = await fetch(*arguments)
+            await (lab.world.stop_role(leader, "broker") if cause == "a new leader" else expire_tombstone())
             return data
 
         for key, configs in CONFIGS.items():
@@ -71,6 +86,13 @@ def test_a_backup_that_outlasts_a_tombstone_restores_no_deleted_key(tmp_path, mo
         producer, admin = lab.client(Producer, linger_ms=0), lab.client(calls.BackupAdmin)
         await write(b"deleted", b"value")
         await write(b"deleted", None)
+        leader = lab.world.machines[lab.image.topics[lab.image.topic_ids[TABLE.topic]].partitions[0].leader]
+        if cause == "a new leader":
+            uncompacted_logs.extend(leader.running["broker"].server._logs.logs.values())
+            await expire_tombstone()
+        if cause != "a slow copy":
+            await keep_tombstones(86_400_000)
+            await asyncio.sleep(0.1)
         fetch, admin.fetch_batches = admin.fetch_batches, fetch_slowly
         assert (await back_up(admin, Folder(tmp_path), Progress())).manifest.is_complete
 
@@ -96,12 +118,7 @@ def test_a_quiet_log_with_gaps_is_backed_up_although_its_tombstones_expire_at_on
             await asyncio.sleep(1)
         manifest = (await back_up(lab.client(calls.BackupAdmin), folder := Folder(tmp_path), Progress())).manifest
         chunks = folder.read(*manifest.partitions.values(), TABLE)
-        assert [each.base_offset for chunk in chunks for _, each in chunk.batches if each.record_count] == [
-            0,
-            2,
-            3,
-            5,
-            6,
-        ]
+        offsets = [each.base_offset for chunk in chunks for _, each in chunk.batches if each.record_count]
+        assert offsets == [0, 2, 3, 5, 6]
 
     StoryCluster(PROPERTIES).run(story)

@@ -7,7 +7,7 @@ import asyncio
 import errno
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from types import MappingProxyType
 from typing import Final, NamedTuple
@@ -249,19 +249,18 @@ async def _copy(
 ) -> Manifest:
     progress.begin("reading the groups and end offsets")
     cut = await next_cut()
-    configs, began_ms = await _compaction_configs(admin, cut), cut.taken_ms
+    configs = await _compaction_configs(admin, cut)
     copies = _reusable_copies(folder, cut, configs, None if full else previous)
 
-    def new_copier(key: TopicIdPartition, name: TopicPartition) -> PartitionCopier:
+    @cache
+    def copier_of(key: TopicIdPartition, name: TopicPartition) -> PartitionCopier:
         kept_ms = _delete_retention_ms(configs, name)
-        return PartitionCopier(
-            admin, folder, progress, name, key.topic_id, copies[key], delete_retention_ms=kept_ms, run_began_ms=began_ms
-        )
+        return PartitionCopier(admin, folder, progress, name, key.topic_id, copies[key], delete_retention_ms=kept_ms)
 
     damaged: set[TopicPartition] = set()
     for attempt in range(1, _CUTS_MAX + 1):
         cut = replace(cut, skipped=cut.skipped | damaged)
-        outdated, unreadable = await _copy_to(admin, new_copier, progress, cut, copies, skip_offline=skip_offline)
+        outdated, unreadable = await _copy_to(admin, copier_of, progress, cut, copies, skip_offline=skip_offline)
         damaged |= unreadable
         cut = replace(cut, skipped=cut.skipped | damaged)
         overtaken = _overtaken(cut, copies)
@@ -272,7 +271,7 @@ async def _copy(
     key, reason = next(iter(outdated.items()))
     raise BackupError(
         f"the logs changed during each of {_CUTS_MAX} attempts ({key.topic}/{key.partition}: {reason}) -> try "
-        "again; for a compacted topic, raise min.compaction.lag.ms"
+        "again; for a compacted topic, raise min.compaction.lag.ms and delete.retention.ms"
     )
 
 
@@ -340,7 +339,7 @@ def can_extend_compacted(copy: PartitionCopy, age_ms: int, delete_retention_ms: 
 
 async def _copy_to(
     admin: BackupAdmin,
-    new_copier: Callable[[TopicIdPartition, TopicPartition], PartitionCopier],
+    copier_of: Callable[[TopicIdPartition, TopicPartition], PartitionCopier],
     progress: Progress,
     cut: Cut,
     copies: _Copies,
@@ -362,7 +361,7 @@ async def _copy_to(
 
     async def copy_partition(partition: tuple[TopicIdPartition, TopicPartition]) -> None:
         key, name = partition
-        copier = new_copier(key, name)
+        copier = copier_of(key, name)
         try:
             await copier.run(cut.starts[name].offset, cut.ends[name])
         except KafkaError as error:

@@ -4,6 +4,8 @@ import asyncio
 from dataclasses import replace
 from typing import Final
 
+from client.admin.admin import ConfigResource, ResourceType
+from client.network.metadata import Leader
 from client.offsets import EARLIEST, OffsetAndTimestamp
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
@@ -25,9 +27,9 @@ class _LogChanged(Exception):
 
 
 class PartitionCopier:
-    """Extends `copy` once. Afterwards `copy` is a valid base for a later cut, and complete unless `outdated` is set.
+    """Extends `copy` to each cut of one backup. After `run`, `copy` is complete unless `outdated` is set.
 
-    `run_began_ms` is when the backup took its first cut.
+    `delete_retention_ms` is the topic's config at the first cut.
     """
 
     def __init__(
@@ -40,7 +42,6 @@ class PartitionCopier:
         copy: PartitionCopy,
         *,
         delete_retention_ms: int = 0,
-        run_began_ms: int = 0,
     ) -> None:
         self._admin = admin
         self._folder = folder
@@ -53,16 +54,21 @@ class PartitionCopier:
         #: The offset up to which this run extends the copy.
         self._end_offset = 0
         self._clock = admin.cluster.clock
-        #: Until then, the log keeps each tombstone and marker for the records that this run has copied.
-        self._tombstones_until_ms = (run_began_ms if copy.files else self._clock.wall_ms()) + delete_retention_ms // 2
+        self._delete_retention_ms = delete_retention_ms
+        #: When the copy's first batch was fetched, and from which leader.
+        self._began_ms = 0
+        self._first_leader: Leader | None = None
         #: The copied records below this offset may have lost a tombstone or a marker in a later gap.
         self._doubted_end_offset = 0
+        #: For how long the copy had run when it came to that gap.
+        self._gap_after_ms = 0
         self.copy = copy
         #: Why the copy does not show the partition as it was at the cut, or "" if it does.
         self.outdated = ""
 
     async def run(self, start_offset: int, end: OffsetAndTimestamp) -> None:
         """Raises KafkaError and OSError."""
+        self.outdated, self._doubted_end_offset = "", 0
         if end.offset < self.copy.end_offset or start_offset < self.copy.start_offset:
             self._discard()
         self._start_at(min(start_offset, end.offset))
@@ -74,7 +80,7 @@ class PartitionCopier:
                     pass
             self.copy = replace(self.copy, end_offset=self._end_offset)
             await self._finish_file()
-            if self._doubted_end_offset > self.copy.start_offset:
+            if self._doubted_end_offset > self.copy.start_offset and await self._was_slow():
                 await self._compare_with_log(self._doubted_end_offset)
         except _LogChanged:
             self.outdated = self.outdated or "its log was truncated"
@@ -86,6 +92,10 @@ class PartitionCopier:
             self._discard()
         finally:
             self._close_file()
+
+    @property
+    def _is_empty(self) -> bool:
+        return self._writer is None and not self.copy.files
 
     def _start_at(self, offset: int) -> None:
         """Drop the files below the log start offset, and continue after the last remaining one."""
@@ -100,14 +110,14 @@ class PartitionCopier:
     async def _copy_chunk(self, end: OffsetAndTimestamp) -> bool:
         """Fetch once, and return whether more remains. The position has then advanced."""
         position = self._position
+        if self._is_empty:
+            self._began_ms, self._first_leader = self._clock.wall_ms(), self._admin.cluster.metadata.leader(self._key)
         try:
             data = await self._admin.fetch_batches(self._key, self._topic_id, position, self._epoch)
         except KafkaError as error:
             if error.code is not ErrorCode.OFFSET_OUT_OF_RANGE:
                 raise
-            start_offset = (await self._admin.offsets_at([self._key], EARLIEST))[self._key].offset
-            if start_offset <= position:
-                raise _LogChanged from None
+            start_offset = await self._log_start_above(position)
             # Retention has overtaken the copy.
             self._discard()
             self._start_at(min(start_offset, end.offset))
@@ -124,6 +134,13 @@ class PartitionCopier:
         if self._writer is not None and self._writer.size_bytes >= FILE_BYTES:
             await self._finish_file()
         return has_more
+
+    async def _log_start_above(self, offset: int) -> int:
+        """Return the log start offset after `offset` was out of range. Raise _LogChanged if that is not the cause."""
+        start_offset = (await self._admin.offsets_at([self._key], EARLIEST))[self._key].offset
+        if start_offset <= offset:
+            raise _LogChanged
+        return start_offset
 
     def _write(self, records: Buffer, end: OffsetAndTimestamp) -> bool:
         """Write the batches below the end offset, and return whether more may follow."""
@@ -154,29 +171,53 @@ class PartitionCopier:
                 # The gap may have held a tombstone or a marker for the records of an earlier run. The age of that run
                 # cannot rule this out, because the topic's config may have been another meanwhile.
                 raise _LogChanged
-            if self._clock.wall_ms() >= self._tombstones_until_ms:
-                self._doubted_end_offset = fetch_offset
+            if not self._is_empty:
+                self._check_leader()
+                self._doubted_end_offset, self._gap_after_ms = fetch_offset, self._clock.wall_ms() - self._began_ms
+
+    def _check_leader(self) -> None:
+        """Each replica compacts by itself. One may have removed a tombstone while another still has the key's value."""
+        if self._admin.cluster.metadata.leader(self._key) != self._first_leader:
+            self.outdated = "its leader changed"
+            raise _LogChanged
+
+    async def _was_slow(self) -> bool:
+        """Return whether a tombstone may have expired before the last gap. The config may have changed meanwhile."""
+        topic, name = ConfigResource(ResourceType.TOPIC, self._key.topic), "delete.retention.ms"
+        entries = (await self._admin.describe_configs([topic], names=(name,)))[topic]
+        if isinstance(entries, KafkaError):
+            raise entries
+        retention_ms = next((int(each.value or 0) for each in entries if each.name == name), 0)
+        return not 0 <= self._gap_after_ms < min(self._delete_retention_ms, retention_ms) // 2
 
     async def _compare_with_log(self, end_offset: int) -> None:
         """Raise _LogChanged unless the log still has all copied records below `end_offset`.
 
         Compaction removes a tombstone or a marker only after the records that it applies to.
         """
-        offset, missing = self.copy.start_offset, 0
-        for chunk in self._folder.read(self.copy, self._key):
-            missing += sum(each.record_count for _, each in chunk.batches if offset <= each.last_offset < end_offset)
-            await asyncio.sleep(0)
+        offset, in_log = self.copy.start_offset, 0
+        self._progress.total += end_offset - offset
         while offset < end_offset:
             try:
                 data = await self._admin.fetch_batches(self._key, self._topic_id, offset, -1)
             except KafkaError as error:
                 if error.code is not ErrorCode.OFFSET_OUT_OF_RANGE:
                     raise
-                break
+                # The copy drops what retention has deleted.
+                self._start_at(min(await self._log_start_above(offset), self.copy.end_offset))
+                offset, in_log = self.copy.start_offset, 0
+                continue
+            self._check_leader()
             headers = [header for _, header in iterate_batches(whole_batches(self._key, data))]
-            missing -= sum(each.record_count for each in headers if each.last_offset < end_offset)
-            offset = headers[-1].next_offset if headers else end_offset
-        if missing:
+            in_log += sum(each.record_count for each in headers if each.last_offset < end_offset)
+            next_offset = min(headers[-1].next_offset, end_offset) if headers else end_offset
+            self._progress.advance(next_offset - offset, 0)
+            offset = next_offset
+        compared, in_copy = range(self.copy.start_offset, end_offset), 0
+        for chunk in self._folder.read(self.copy, self._key):
+            in_copy += sum(each.record_count for _, each in chunk.batches if each.last_offset in compared)
+            await asyncio.sleep(0)
+        if in_copy != in_log:
             self.outdated = "compaction went on during a copy that took more than half of delete.retention.ms"
             raise _LogChanged
 

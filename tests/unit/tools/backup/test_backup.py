@@ -282,6 +282,19 @@ def test_a_compacted_log_is_copied_again_if_a_tombstone_may_have_come_and_gone(t
     assert source.restored().visible() == source.visible()
 
 
+def test_a_slow_copy_of_a_compacted_log_succeeds_while_retention_deletes_its_start(tmp_path):
+    async def fetch_and_delete(key, topic_id, offset, epoch):
+        if offset > 28:
+            source.partition.delete_records(source.partition.log.log_start_offset + 1)
+        return await fetch(key, topic_id, offset, epoch)
+
+    source = Rig(tmp_path, *numbered(0, 30), *numbered(31, 32))
+    source.config = {"cleanup.policy": "compact,delete", "delete.retention.ms": "0"}
+    fetch, source.fetch_batches = source.fetch_batches, fetch_and_delete
+    source.back_up()
+    assert source.restored().visible()[2][-20:] == source.visible()[2][-20:]
+
+
 def test_the_copy_of_a_compacted_log_is_extended_while_it_is_recent_and_has_not_doubled():
     def copy(size_mib):
         file = BatchFile(name="", size_bytes=size_mib * 2**20, sha256="", end_offset=1, leader_epoch=0)
