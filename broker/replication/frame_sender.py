@@ -30,6 +30,10 @@ class FrameSender:
             self._is_woken = True
             self._loop.call_soon(self._send_now)
 
+    def close(self) -> None:
+        """Drop `next_frame`. Its session refers to `wake`, and that cycle would keep the connection's buffers."""
+        self._next_frame = lambda: None
+
     def _send_now(self) -> None:
         if self._pending is not None:
             # `run` sends the next frame when it has finished with this one.

@@ -144,8 +144,8 @@ class LeaderSession:
     `find` returns the local replica of a partition. `wake` is called when `next_frame` has a frame. `wake_later` is
     called when the frame may wait a few milliseconds: it has only offsets, or follows an unacknowledged small frame.
     `wake_for_high_watermark` is called instead if the frame has only high watermarks.
-    `wake_after` must call `on_pause_end` after the given milliseconds. `throttles` returns the throttles for an
-    out-of-sync follower of a partition. `on_failure` is called when a log cannot be read while it is being sent.
+    `throttles` returns the throttles for an out-of-sync follower of a partition. `on_failure` is called when a log
+    cannot be read while it is being sent.
     """
 
     def __init__(
@@ -159,7 +159,7 @@ class LeaderSession:
         wake: Callable[[], None],
         wake_later: Callable[[], None],
         wake_for_high_watermark: Callable[[], None],
-        wake_after: Callable[[float], Timer],
+        call_later_ms: Callable[[float, Callable[[], None]], Timer],
         throttles: Callable[[str, int, int], tuple[TokenBucket, ...]],
         on_failure: Callable[[OSError], None],
     ) -> None:
@@ -172,7 +172,7 @@ class LeaderSession:
         self._wake = wake
         self._wake_later = wake_later
         self._wake_for_high_watermark = wake_for_high_watermark
-        self._wake_after = wake_after
+        self._call_later_ms = call_later_ms
         self._throttles = throttles
         self._subscriptions: dict[int, Subscription] = {}
         #: The capabilities from the follower's Hello. A follower of the first 0.1.0 has neither.
@@ -187,7 +187,7 @@ class LeaderSession:
         #: The queued subscriptions that have new records and little in flight, and may pass a full window.
         self._quiet: dict[Subscription, None] = {}
         self._refusals: list[Refusal] = []
-        #: The last timer of `wake_after`, and when it fires.
+        #: The last timer for `on_pause_end`, and when it fires.
         self._resume_timer: Timer | None = None
         self._resume_at_ms = 0.0
         #: Bytes sent but not yet acknowledged. No records are sent while this is at or above the limit.
@@ -255,10 +255,10 @@ class LeaderSession:
         if not now_ms < self._resume_at_ms <= now_ms + pause_ms:
             if self._resume_timer is not None:
                 self._resume_timer.cancel()
-            self._resume_timer, self._resume_at_ms = self._wake_after(pause_ms), now_ms + pause_ms
+            self._resume_timer, self._resume_at_ms = self._call_later_ms(pause_ms, self.on_pause_end), now_ms + pause_ms
 
     def on_pause_end(self) -> None:
-        """Handle a timer that was set with `wake_after`.
+        """Handle the timer of `_schedule_resume`.
 
         The timer may fire slightly early. Clearing `_resume_at_ms` lets `_schedule_resume` set a new one.
         """

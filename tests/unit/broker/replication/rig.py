@@ -117,7 +117,7 @@ class Stream:
             wake=lambda: self._wake_leader("now"),
             wake_later=lambda: self._wake_leader("later"),
             wake_for_high_watermark=lambda: self._wake_leader("later"),
-            wake_after=self._wake_after,
+            call_later_ms=self._pause,
             throttles=lambda topic, partition, follower: self.throttles,
             on_failure=self.failures.append,
         )
@@ -174,9 +174,9 @@ class Stream:
                 self.leader_awake = self.to_follower()
         raise AssertionError("the two sides never fall silent")
 
-    def _wake_after(self, pause_ms: float) -> ManualTimer:
+    def _pause(self, pause_ms: float, on_end) -> ManualTimer:
         self.pauses_ms.append(pause_ms)
-        return self.timers.call_later_ms(pause_ms, self.leader_session.on_pause_end)
+        return self.timers.call_later_ms(pause_ms, on_end)
 
     def _wake_leader(self, when: str) -> None:
         self.wakes.append(when)

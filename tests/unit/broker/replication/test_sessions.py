@@ -544,7 +544,7 @@ def test_a_follower_that_keeps_sending_without_reading_loses_its_stream() -> Non
         wake=lambda: None,
         wake_later=lambda: None,
         wake_for_high_watermark=lambda: None,
-        wake_after=lambda pause_ms: None,
+        call_later_ms=lambda *timer: None,
         throttles=lambda *replica: (),
         on_failure=lambda error: None,
     )
