@@ -81,7 +81,7 @@ class Mirror:
         self._throttled_until_ms = 0.0
         self._notes: set[str] = set()
         self._reported_problems: set[str] = set()
-        #: Why the last round could not copy the metadata, and why it could not copy groups.
+        #: Why the last round could not copy the metadata, and why it could not copy groups or search for schema ids.
         self._metadata_failures: list[str] = []
         self._group_failures: list[str] = []
         #: Why the last round could not compare switched topics or schemas.
