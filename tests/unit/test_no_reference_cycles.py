@@ -14,8 +14,11 @@ from broker.requests.responses import RequestContext, await_response
 from broker.security.audit_log import AuditLog
 from broker.security.authorizer import AccessRules
 from cluster.host.jobs import Threads
+from cluster.host.spawner import TaskSpawner
 from cluster.ids import Endpoint
 from cluster.metadata.history import HistoryQuery
+from cluster.rpc.replication_pb2 import FollowerFrame, Hello
+from cluster.seams import Stream
 from cluster.security.quotas import QuotaEntity, QuotaPart
 from cluster.wire.messages.groups import ListGroupsRequest, ListGroupsResponse
 from controller.history.store import HistorySearch
@@ -23,6 +26,7 @@ from tests.fakes.clocks import ManualClock
 from tests.fakes.open_net import open_net
 from tests.unit.broker.api.rig import turn
 from tests.unit.broker.network.wire_rig import Client, heartbeat
+from tests.unit.broker.replication.test_streams import leader_streams
 
 
 async def a_client_with_a_quota_disconnects():
@@ -80,6 +84,27 @@ async def a_node_disconnects():
     return stream.connection
 
 
+async def a_follower_closes_its_stream():
+    stream = ClosingStream()
+    await leader_streams(open_net("broker-1"), TaskSpawner(pytest.fail), None)._serve("broker-2", stream)
+    await turn()
+    return stream
+
+
+class ClosingStream(Stream):
+    async def recv(self):
+        return FollowerFrame(hello=Hello(broker_id=2)).SerializeToString()
+
+    async def consume(self, on_message):
+        await turn()
+
+    async def send(self, message):
+        pass
+
+    def abort(self):
+        pass
+
+
 @pytest.mark.long
 @pytest.mark.parametrize(
     "event",
@@ -90,6 +115,7 @@ async def a_node_disconnects():
         a_job_on_a_thread_fails,
         the_history_is_searched,
         a_node_disconnects,
+        a_follower_closes_its_stream,
     ],
 )
 def test_no_object_is_left_for_the_garbage_collector(event):
