@@ -1,28 +1,37 @@
 """A cluster with every kind of state upgrades from the last release, and goes back, node by node under load.
 
 Each release writes state with its own commands. After the nodes have changed their release, every command must give
-the answers that it gave before.
+the answers that it gave before. Clusters that this release has created go back too.
 """
 
+import asyncio
 import json
 import random
 import re
 import shlex
+import shutil
 import subprocess
 import sys
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from urllib.parse import urlsplit
+
+import pytest
 
 from blumfeld.sync import Consumer, Producer, ShareConsumer
 from client import VERSION
 from cluster.wire.messages.streams_groups import StreamsGroupHeartbeatRequest, Subtopology, Topology
 from testkit.local.cluster import HOST
+from testkit.local.cluster import load as load_cluster
+from testkit.local.free_ports import free_ports
 from testkit.local.registry_process import stop_registry
 from tests.e2e import test_copies as copies
 from tests.e2e.group_client import SocketGroupClient
-from tests.e2e.harness import Load, blumfeld, running_cluster, wait_for
+from tests.e2e.harness import Cluster, Load, blumfeld, check_logs, running_cluster, wait_for
+from tests.e2e.mirroring import following
 from tests.releases import LAST_RELEASE, extract
+from tools.mirror.ledger import LEDGER_TOPIC, Kind
 
 SETTINGS = copies.SETTINGS | {
     "blumfeld.remote.upload.max.lag.ms": "2000",
@@ -46,7 +55,7 @@ UNCOMPARED = ("topic list", "group list", "topic elect", "topic give-up", "clust
 
 
 class Lab(copies.Lab):
-    """Nodes and `run` use the release on PYTHONPATH, or else this checkout. `answers` always uses this checkout."""
+    """Nodes and `run` use the release on PYTHONPATH, or else this checkout. `ask` always uses this checkout."""
 
     uncompared = copies.Lab.uncompared | {"leader", "isr", "coordinator"}
 
@@ -58,10 +67,29 @@ class Lab(copies.Lab):
     def answers(self):
         return {line: answer for line, answer in super().answers().items() if not line.startswith(UNCOMPARED)}
 
+    def send(self, topic, value):
+        with Producer(bootstrap_servers=self.cluster.bootstrap) as producer:
+            producer.send_and_wait(topic, value)
+
+    def wait_for_text(self, line, text):
+        wait_for(lambda: time.sleep(0.3) or text in self.ask(line)[1] or None, f"{text!r} from {line}", 90)
+
+    def wait_for_point(self):
+        now_ms = time.time() * 1000
+        wait_for(lambda: time.sleep(0.3) or asyncio.run(copies.point_ms(self.store)) > now_ms or None, "point", 120)
+
+    def starts(self, node_id):
+        """Return for each start of the node whether it ran this checkout."""
+        log = self.cluster.node(node_id).log_file.read_text()
+        return [each == VERSION for each in re.findall(r"serving: blumfeld (\S+),", log)]
+
+    def restart_node(self, node_id):
+        self.run(f"node stop {node_id}")
+        self.cluster.start(node_id)
+
     def restart_all(self, load):
         for node_id in (1, 2, 3):
-            self.run(f"node stop {node_id}")
-            self.cluster.start(node_id)
+            self.restart_node(node_id)
             self.run("cluster status --wait")
             self.run("topic elect load")
             wanted = len(load.times) + 30
@@ -81,6 +109,29 @@ class Lab(copies.Lab):
         response = SocketGroupClient((HOST, self.cluster.node(1).port), group).send(request, 0).answer()
         assert response.error_code == 0, response
         return response.member_epoch
+
+
+@pytest.fixture(scope="module")
+def last_release(tmp_path_factory):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.delenv("PYTHONDONTWRITEBYTECODE", raising=False)
+        yield str(extract(LAST_RELEASE, tmp_path_factory.mktemp("release")))
+
+
+@contextmanager
+def one_node(directory, *options):
+    """The clusters below one parent directory share a store."""
+    (store := directory.parent / "store").mkdir(exist_ok=True)
+    settings = SETTINGS | {"blumfeld.remote.storage.url": store.as_uri()}
+    if "--secure" in options:
+        del settings["super.users"], settings["authorizer.class.name"]
+    options += ("--no-console", "--no-rest-proxy", *(f"--set={key}={value}" for key, value in settings.items()))
+    blumfeld("up", "-n1", f"--dir={directory}", f"--port={free_ports(1)}", "--detach", *options)
+    try:
+        yield Lab(Cluster(load_cluster(directory)), store)
+    finally:
+        blumfeld("down", f"--dir={directory}")
+    check_logs(directory)
 
 
 @contextmanager
@@ -162,11 +213,9 @@ def state_that_must_survive(lab, name):
     assert lab.run(f"consume {name}-restored --until end") == "deleted\n"
 
 
-def test_every_kind_of_state_survives_the_upgrade_and_the_way_back(tmp_path, monkeypatch):
-    last_release = str(extract(LAST_RELEASE, tmp_path / "release"))
+def test_every_kind_of_state_survives_the_upgrade_and_the_way_back(tmp_path, monkeypatch, last_release):
     (store := tmp_path / "store").mkdir()
     monkeypatch.setenv("PYTHONPATH", last_release)
-    monkeypatch.delenv("PYTHONDONTWRITEBYTECODE", raising=False)
     settings = SETTINGS | {"blumfeld.remote.storage.url": store.as_uri()}
     with running_cluster(tmp_path / "lab", settings=settings) as cluster:
         lab = Lab(cluster, store)
@@ -183,6 +232,105 @@ def test_every_kind_of_state_survives_the_upgrade_and_the_way_back(tmp_path, mon
             write_state(lab, random.Random(0), "after")
         assert lab.run("consume open --until end --committed").split() == ["before", "upgraded"]
         wait_for(lambda: blumfeld("store", store.as_uri(), check=False).returncode == 0 or None, "a whole store", 90)
-    for node in cluster.local.nodes:
-        versions = re.findall(r"serving: blumfeld (\S+),", node.log_file.read_text())
-        assert [each == VERSION for each in versions] == [False, True, False]
+    assert [lab.starts(node_id) for node_id in (1, 2, 3)] == [[False, True, False]] * 3
+
+
+def test_a_new_cluster_goes_back_node_by_node(tmp_path, monkeypatch, last_release):
+    with running_cluster(tmp_path / "lab", settings=copies.SETTINGS) as cluster:
+        lab = Lab(cluster, tmp_path / "store")
+        with load_with_readers(lab) as load:
+            monkeypatch.setenv("PYTHONPATH", last_release)
+            lab.restart_all(load)
+    assert [lab.starts(node_id) for node_id in (1, 2, 3)] == [[True, False]] * 3
+
+
+def test_a_new_secure_cluster_goes_back_with_its_passwords_and_rights(tmp_path, monkeypatch, last_release):
+    def login(user, password):
+        return f"-X sasl.username={user} -X sasl.password={password}"
+
+    with one_node(tmp_path / "lab", "--secure", "--no-registry") as lab:
+        for line in (
+            "topic create orders -p 1",
+            "topic create secrets -p 1",
+            "user create alice --password alicealice",
+            "user create bob --password bobbobbob",
+            "user delete bob",
+            "acl add --allow-principal alice --consumer --topic orders --group billing",
+        ):
+            lab.run(line)
+        with Producer(json.loads((tmp_path / "lab/client.json").read_text())) as producer:
+            producer.send_and_wait("orders", "one")
+        monkeypatch.setenv("PYTHONPATH", last_release)
+        lab.restart_node(1)
+        alice = login("alice", "alicealice")
+        assert lab.run(f"consume orders --group billing --from beginning -n 1 {alice}") == "one\n"
+        assert "TOPIC_AUTHORIZATION_FAILED" in lab.ask(f"consume secrets --until end {alice}")[2]
+        for refused in login("alice", "wrong"), login("bob", "bobbobbob"):
+            assert "AUTHENTICATION_FAILED" in lab.ask(f"consume orders --until end {refused}")[2]
+    assert lab.starts(1) == [True, False]
+
+
+def test_a_cluster_goes_back_after_it_has_given_up_another_history(tmp_path, monkeypatch, last_release):
+    def upload(value):
+        for topic in ("orders", "users"):
+            lab.send(topic, value)
+        lab.wait_for_point()
+
+    disk, snapshot = tmp_path / "lab/node-1", tmp_path / "snapshot"
+    with one_node(tmp_path / "lab", "--no-registry") as lab:
+        lab.run("topic create orders -p 1 --config remote.storage.enable=true")
+        lab.run("topic create users -p 1")
+        upload("common")
+        lab.run("node stop 1")
+        shutil.copytree(disk, snapshot)
+        lab.cluster.start(1)
+        upload("given-up")
+        lab.run("node stop 1")
+        shutil.rmtree(disk)
+        snapshot.rename(disk)
+        lab.cluster.start(1)
+        lab.wait_for_text("cluster status", "another history")
+        lab.run("cluster give-up-history --yes")
+
+        monkeypatch.setenv("PYTHONPATH", last_release)
+        lab.restart_node(1)
+        lab.run("cluster config --set log.cleaner.backoff.ms=14000")
+        upload("back")
+        lab.run("cluster status --wait")
+        with one_node(tmp_path / "copy", "--no-registry") as copy:
+            copy.run(f"restore {lab.store.as_uri()} --consistent --cluster={lab.cluster.local.cluster_id}")
+            for topic in ("orders", "users"):
+                assert copy.run(f"consume {topic} --until end").split() == ["common", "back"]
+        # `wait_for_point` needs a store with only one cluster.
+        for directory in lab.store.glob(f"{copy.cluster.local.cluster_id}.*"):
+            shutil.rmtree(directory)
+
+        monkeypatch.delenv("PYTHONPATH")
+        lab.restart_node(1)
+        upload("upgraded")
+        lab.run("cluster status --wait")
+    assert lab.starts(1) == [True, True, False, True]
+
+
+def test_the_last_release_continues_and_switches_a_mirror(tmp_path, monkeypatch, last_release):
+    with one_node(tmp_path / "source") as source, one_node(tmp_path / "copy") as copy:
+        # The registries differ, so the mirror notes its search in the ledger. The last release has no such item.
+        for name, lab in ("theirs", source), ("ours", copy):
+            lab.schema.write_text(json.dumps({"type": "record", "name": name, "fields": []}))
+            lab.run(f"schema register {name}-value {{schema}}")
+        source.run("topic create orders -p 1")
+        source.send("orders", "before")
+        source.run("group seek billing --topic orders --to end")
+        mirror = f"mirror --from {source.cluster.bootstrap} --topic orders"
+        with following(*mirror.split(), "-b", copy.cluster.bootstrap):
+            copy.wait_for_text(f"consume {LEDGER_TOPIC} --until end --json", Kind.SEARCHED)
+
+        monkeypatch.setenv("PYTHONPATH", last_release)
+        copy.restart_node(1)
+        source.send("orders", "back")
+        source.run("group seek billing --topic orders --to end")
+        copy.run(f"{mirror} --switch")
+        copy.send("orders", "switched")
+        assert copy.run("consume orders --until end").split() == ["before", "back", "switched"]
+        assert copy.run("consume orders --group billing --from beginning -n 1") == "switched\n"
+    assert copy.starts(1) == [True, False]
