@@ -122,3 +122,26 @@ def test_a_quiet_log_with_gaps_is_backed_up_although_its_tombstones_expire_at_on
         assert offsets == [0, 2, 3, 5, 6]
 
     StoryCluster(PROPERTIES).run(story)
+
+
+def test_a_long_backup_of_compacted_topics_succeeds_although_the_client_forgets_idle_topics(tmp_path, monkeypatch):
+    monkeypatch.setattr(calls, "CHUNK_BYTES", 1)
+    monkeypatch.setattr("tools.backup.progress._PARTITIONS_AT_ONCE", 1)
+
+    async def story(lab):
+        async def fetch_slowly(*arguments):
+            await asyncio.sleep(1.5)
+            return await fetch(*arguments)
+
+        topics, configs = [f"table-{each}" for each in range(12)], CONFIGS[TABLE] | {"delete.retention.ms": "86400000"}
+        for topic in topics:
+            await lab.admin.create_topic(NewTopic(name=topic, partitions=1, replication_factor=3, configs=configs))
+        producer = lab.client(Producer, linger_ms=0)
+        for key in "abbcde":
+            await asyncio.gather(*[await producer.send(topic, b"value", key=key) for topic in topics])
+            await asyncio.sleep(1)
+        admin = lab.client(calls.BackupAdmin, metadata_max_idle_ms=5000, metadata_max_age_ms=1000)
+        fetch, admin.fetch_batches = admin.fetch_batches, fetch_slowly
+        assert (await back_up(admin, Folder(tmp_path), Progress())).manifest.is_complete
+
+    StoryCluster(PROPERTIES).run(story)

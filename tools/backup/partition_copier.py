@@ -108,7 +108,7 @@ class PartitionCopier:
         self.copy = PartitionCopy(is_compacted=self.copy.is_compacted)
 
     async def _copy_chunk(self, end: OffsetAndTimestamp) -> bool:
-        """Fetch once, and return whether more remains. The position has then advanced."""
+        """Fetch once, and return whether more remains."""
         position = self._position
         if self._is_empty:
             self._began_ms, self._first_leader = self._clock.wall_ms(), self._admin.cluster.metadata.leader(self._key)
@@ -122,6 +122,9 @@ class PartitionCopier:
             self._discard()
             self._start_at(min(start_offset, end.offset))
             return self._position < end.offset
+        if self._is_empty and self._first_leader != self._admin.cluster.metadata.leader(self._key):
+            # The client had forgotten the idle topic, or the leader has changed. Fetch again, from a known leader.
+            return True
         if has_diverged(data):
             raise _LogChanged
         if not data.records and max(position, data.high_watermark) < end.offset:
