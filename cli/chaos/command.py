@@ -2,7 +2,6 @@
 
 import secrets
 import signal
-import threading
 import time
 from pathlib import Path
 
@@ -14,6 +13,8 @@ from cli.options import HELP_OPTIONS, directory_option, parse_duration
 from testkit.local import faults
 from testkit.local.chaos import REMEDIES, schedule
 from testkit.local.cluster import ClusterError, LocalCluster, LocalNode, load
+
+_SIGNAL_POLL_S = 0.05
 
 
 @click.command(context_settings=HELP_OPTIONS)
@@ -75,15 +76,18 @@ def _run(
     cluster: LocalCluster, seed: int, kinds: tuple[str, ...], nodes_max: int, duration_s: float, interval_s: float
 ) -> None:
     began_s = time.monotonic()
-    interrupted = threading.Event()
+    # No threading.Event: a handler can interrupt `wait` while that holds the lock which `set` needs.
+    signals: list[int] = []
     for signal_number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        signal.signal(signal_number, lambda *_: interrupted.set())
+        signal.signal(signal_number, lambda received, _: signals.append(received))
     click.echo(f"seed {seed}")
 
     def wait(seconds: float) -> bool:
         """Sleep, and return whether the run goes on."""
-        left_s = began_s + duration_s - time.monotonic()
-        return not interrupted.wait(max(0.0, min(seconds, left_s))) and seconds < left_s
+        due_s, end_s = time.monotonic() + seconds, began_s + duration_s
+        while not signals and (left_s := min(due_s, end_s) - time.monotonic()) > 0:
+            time.sleep(min(left_s, _SIGNAL_POLL_S))
+        return not signals and due_s < end_s
 
     def log(action: str, node_id: int) -> None:
         click.echo(f"{time.monotonic() - began_s:6.1f} s  node {node_id} {faults.ACTIONS[action].past_tense}")
@@ -109,7 +113,7 @@ def _run(
         if not _is_removed(node) and (state := faults.state_of(node)) is not faults.ProcessState.RUNNING:
             raise ClusterError(f"node {node.node_id} is {state}, but not by a fault of this run; see {node.log_file}")
     click.echo("all nodes are running")
-    if interrupted.is_set():
+    if signals:
         raise click.exceptions.Exit(EXIT_INTERRUPTED)
 
 
