@@ -21,6 +21,7 @@ from random import Random
 import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from cluster.errors import ErrorCode
 from cluster.wire.messages.topics import CreatableTopic, CreateTopicsRequest
 from tests.e2e.harness import read_all, wait_for
 from tests.e2e.processes import roles
@@ -178,9 +179,16 @@ def _connect_slowly(nodes, rng, tls, way, lease_s):
     victim = cluster.active_controller()
     rng.choice((nodes.kill, nodes.stop))(victim)
     cluster.wait_for_writes(without=victim)
-    with Raw(nodes.port + victim % 3 + 1) as raw:
-        topic = CreatableTopic(name="later", num_partitions=1, replication_factor=1)
-        assert not raw.ask(CreateTopicsRequest(topics=[topic], timeout_ms=60_000), 7).topics[0].error_code
+
+    def create_topic():
+        """Above the lease, all brokers can be fenced for a moment, even after the first writes."""
+        with Raw(nodes.port + victim % 3 + 1) as raw:
+            topic = CreatableTopic(name="later", num_partitions=1, replication_factor=1)
+            code = raw.ask(CreateTopicsRequest(topics=[topic], timeout_ms=60_000), 7).topics[0].error_code
+        assert code in (ErrorCode.NONE, ErrorCode.INVALID_REPLICATION_FACTOR), code
+        return code == ErrorCode.NONE or None
+
+    wait_for(create_topic, "new topic", 90)
     return cluster, victim
 
 
