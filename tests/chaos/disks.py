@@ -48,6 +48,10 @@ class Disk:
             run("umount", str(self.folder))
             self._is_mounted = False
 
+    def is_in_use(self) -> bool:
+        """A mount namespace of another test can keep the file system. The next mount would then get it as it is."""
+        return bool(run("losetup", "--associated", str(self._image)).strip())
+
     def cut_power(self) -> None:
         """Discard unsynced data and fail all I/O until the next mount. Raises NotAllowed."""
         assert os.path.ismount(self.folder), "this would shut down the file system beneath the test's own"

@@ -152,6 +152,11 @@ def unmount(disk):
     wait_for(attempt, "release of the disk")
 
 
+def mount_anew(disk):
+    wait_for(lambda: not disk.is_in_use() or None, "end of the dead file system", 180)
+    disk.mount()
+
+
 def test_a_dead_or_unmounted_disk_stops_only_its_own_roles_until_it_is_back_or_replaced(disks, hosts):
     def send(broker):
         producer = confluent_kafka.Producer({"bootstrap.servers": hosts.bootstrap, "log_level": 0})
@@ -196,7 +201,7 @@ def test_a_dead_or_unmounted_disk_stops_only_its_own_roles_until_it_is_back_or_r
     unmount(second)
     wait_for_reason(f"{second.folder} is empty")
     assert not any(second.folder.iterdir())
-    second.mount()
+    mount_anew(second)
     hosts.wait_until_ready(1)
     assert read_all(hosts.bootstrap, "on-1001", 1) == {0: [(0, b"kept")]}
 
@@ -205,7 +210,7 @@ def test_a_dead_or_unmounted_disk_stops_only_its_own_roles_until_it_is_back_or_r
     wait_for_reason(f"controller is not ready: log.dir={first.folder} is empty")
     assert not any(first.folder.iterdir())
     assert read_all(f"127.0.0.1:{hosts.port + 10}", "on-1001", 1) == {0: [(0, b"kept")]}
-    first.mount()
+    mount_anew(first)
     assert write(1)
 
     stop(node)
