@@ -22,6 +22,7 @@ from cluster.metadata.remote_log import is_compacted
 from cluster.metadata.topic_names import INTERNAL_TOPICS, REPLAY_LEDGER
 from cluster.storage import FULL
 from tools.backup.calls import BackupAdmin, NoBackupApis
+from tools.backup.compaction_configs import CompactionConfigs, delete_retention_ms_of, read_compaction_configs
 from tools.backup.cut import Cut, take_cut, take_foreign_cut
 from tools.backup.folder import Folder
 from tools.backup.foreign_metadata import ForeignMetadata
@@ -47,8 +48,6 @@ _OVERTAKEN_CUTS_MAX: Final = 5
 _COMPACTED_BYTES_MIN: Final = 64 * 2**20
 
 _Copies = dict[TopicIdPartition, PartitionCopy]
-#: The configs that govern compaction, by topic.
-_Configs = Mapping[str, Mapping[str, str]]
 
 
 class DeletedTopics(NamedTuple):
@@ -249,12 +248,12 @@ async def _copy(
 ) -> Manifest:
     progress.begin("reading the groups and end offsets")
     cut = await next_cut()
-    configs = await _compaction_configs(admin, cut)
+    configs = await read_compaction_configs(admin, (topic.name for topic in user_topics(cut.metadata)))
     copies = _reusable_copies(folder, cut, configs, None if full else previous)
 
     @cache
     def copier_of(key: TopicIdPartition, name: TopicPartition) -> PartitionCopier:
-        kept_ms = _delete_retention_ms(configs, name)
+        kept_ms = delete_retention_ms_of(configs, name.topic)
         return PartitionCopier(admin, folder, progress, name, key.topic_id, copies[key], delete_retention_ms=kept_ms)
 
     damaged: set[TopicPartition] = set()
@@ -293,23 +292,7 @@ def _overtaken(cut: Cut, copies: _Copies) -> frozenset[TopicPartition]:
     )
 
 
-async def _compaction_configs(admin: BackupAdmin, cut: Cut) -> _Configs:
-    resources = [ConfigResource(ResourceType.TOPIC, topic.name) for topic in user_topics(cut.metadata)]
-    configs: dict[str, dict[str, str]] = {}
-    described = await admin.describe_configs(resources, names=("cleanup.policy", "delete.retention.ms"))
-    for resource, entries in described.items():
-        if not isinstance(entries, KafkaError):
-            configs[resource.name] = {entry.name: entry.value or "" for entry in entries}
-        elif entries.code is not ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-            raise entries
-    return configs
-
-
-def _delete_retention_ms(configs: _Configs, name: TopicPartition) -> int:
-    return int(configs.get(name.topic, {}).get("delete.retention.ms", 0))
-
-
-def _reusable_copies(folder: Folder, cut: Cut, configs: _Configs, previous: Manifest | None) -> _Copies:
+def _reusable_copies(folder: Folder, cut: Cut, configs: CompactionConfigs, previous: Manifest | None) -> _Copies:
     """Return for each partition the copy that this run extends, which is empty if it must be copied whole."""
     copies = {}
     for key, name in user_partitions(cut.metadata):
@@ -317,7 +300,7 @@ def _reusable_copies(folder: Folder, cut: Cut, configs: _Configs, previous: Mani
         copy = PartitionCopy()
         if previous is not None and key in previous.partitions and folder.has_files_of(previous.partitions[key]):
             copy = previous.partitions[key]
-            age_ms, retention_ms = cut.taken_ms - previous.taken_ms, _delete_retention_ms(configs, name)
+            age_ms, retention_ms = cut.taken_ms - previous.taken_ms, delete_retention_ms_of(configs, name.topic)
             # The age of a copy that the previous run skipped is unknown.
             is_recent = name not in previous.skipped and can_extend_compacted(copy, age_ms, retention_ms)
             if (compacts or copy.is_compacted) and not is_recent:

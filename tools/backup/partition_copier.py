@@ -4,7 +4,6 @@ import asyncio
 from dataclasses import replace
 from typing import Final
 
-from client.admin.admin import ConfigResource, ResourceType
 from client.network.metadata import Leader
 from client.offsets import EARLIEST, OffsetAndTimestamp
 from cluster.errors import ErrorCode, KafkaError
@@ -12,6 +11,7 @@ from cluster.ids import TopicPartition, Uuid
 from cluster.records.batch import iterate_batches
 from cluster.seams import Buffer
 from tools.backup.calls import BackupAdmin
+from tools.backup.compaction_configs import delete_retention_ms_of, read_compaction_configs
 from tools.backup.fetched_batches import checked_batches, has_diverged, whole_batches
 from tools.backup.folder import BatchWriter, Folder
 from tools.backup.manifest import PartitionCopy
@@ -186,11 +186,8 @@ class PartitionCopier:
 
     async def _was_slow(self) -> bool:
         """Return whether a tombstone may have expired before the last gap. The config may have changed meanwhile."""
-        topic, name = ConfigResource(ResourceType.TOPIC, self._key.topic), "delete.retention.ms"
-        entries = (await self._admin.describe_configs([topic], names=(name,)))[topic]
-        if isinstance(entries, KafkaError):
-            raise entries
-        retention_ms = next((int(each.value or 0) for each in entries if each.name == name), 0)
+        topic = self._key.topic
+        retention_ms = delete_retention_ms_of(await read_compaction_configs(self._admin, [topic]), topic)
         return not 0 <= self._gap_after_ms < min(self._delete_retention_ms, retention_ms) // 2
 
     async def _compare_with_log(self, end_offset: int) -> None:
