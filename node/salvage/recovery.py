@@ -116,6 +116,7 @@ def copy_metadata(source: Disk, target: Disk, node_id: int) -> None:
     if owner is not None and (owner.founding_id or ZERO_UUID) != read_founding_id(_metadata_disk(source)):
         reset_node(target)
     _rename_metadata(target)
+    target.mkdir(CONTROLLER_DIRECTORY)  # frees set-aside segments if the disk is full
     _metadata_disk(target).sync_parents()
     try:
         copy_voter(_metadata_disk(source), _metadata_disk(target), node_id)
@@ -162,7 +163,7 @@ def _segments(disk: Disk, directory: str) -> list[str]:
 
 def _metadata_disk(disk: Disk) -> HostDisk:
     assert isinstance(disk, HostDisk)
-    return HostDisk(os.path.join(disk.root, CONTROLLER_DIRECTORY), is_private=True)
+    return HostDisk(os.path.join(disk.root, CONTROLLER_DIRECTORY), is_private=True, log_dir=disk)
 
 
 def _rename_metadata(disk: Disk) -> list[str]:
