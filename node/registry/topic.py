@@ -1,6 +1,7 @@
 """The requests to the one partition that holds the registry's state. All methods raise KafkaError, and never retry."""
 
 import asyncio
+import logging
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final, NamedTuple
@@ -21,10 +22,16 @@ from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, 
 from node.registry.errors import Code, RegistryError
 from node.registry.records import Record
 
+log = logging.getLogger(__name__)
+
 #: All instances write with this id, which is far above those that a cluster gives out. See docs/adr/0007.
 PRODUCER_ID: Final = 2**40
 _BATCH_BYTES_MAX: Final = 8 * 2**20
 _REQUEST_TIMEOUT_MS: Final = 2_000
+_FEW_REPLICAS: Final = (
+    "%s was created with min.insync.replicas=1, because the cluster has only %d of three brokers; a lost disk can lose "
+    "schemas -> when the cluster has three brokers, give the topic three replicas and min.insync.replicas=2"
+)
 
 
 class End(NamedTuple):
@@ -107,9 +114,9 @@ class Topic:
             raise failure(result.error_code, self.name, result.error_message)
 
     async def create(self) -> None:
-        """Create the topic with up to three replicas, unless it exists."""
+        """Create the topic with up to three replicas, unless it exists. Brokers that are down get replicas too."""
         description = await self.cluster.describe(self.cluster.deadline())
-        replicas = min(3, len(description.brokers))
+        replicas = min(3, len(description.brokers) + len(description.fenced))
         configs = {
             "cleanup.policy": "compact",
             "max.message.bytes": str(_BATCH_BYTES_MAX),
@@ -120,8 +127,11 @@ class Topic:
         try:
             await Admin(cluster=self.cluster).create_topic(topic)
         except KafkaError as error:
-            if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
-                raise
+            if error.code is ErrorCode.TOPIC_ALREADY_EXISTS:
+                return
+            raise
+        if replicas < 3:
+            log.warning(_FEW_REPLICAS, self.name, replicas)
 
     async def check_compacted(self) -> None:
         """Raise RegistryError if retention would delete schemas. Configs that cannot be read count as right."""

@@ -8,7 +8,6 @@ import pytest
 from node.registry import store
 from node.registry.state import State
 from node.registry.store import Store
-from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.levels import ALL, LEVEL_VARIABLE
 from tests.sim.applications.planted import Fault
 from tests.sim.registries import PROPERTIES, Instance, Registries
@@ -50,20 +49,19 @@ def test_an_acknowledged_id_survives_a_power_cut_of_all_machines_if_any_topic_is
     registries.run(registries.power_cut_story)
 
 
-@known_fault
-def test_a_first_schema_is_not_acknowledged_with_one_required_replica_while_a_broker_is_down():
-    registries, minimums = Registries(0), []
+def test_a_first_schema_gets_three_replicas_and_needs_two_although_a_broker_is_down():
+    registries = Registries(0)
 
     async def story(_):
         registries.world.kill(registries.world.machines[3], "broker")
         await registries.until(lambda: not registries.image.brokers[3].active)
         instance = Instance(registries.world, "registry", registries.random)
         status, _ = await instance.call("POST /subjects/a/versions", schema='"int"')
-        if status == 200:
-            minimums.append(registries.image.topic_config("_schemas")["min.insync.replicas"])
+        assert status == 200
+        assert registries.image.topic_config("_schemas")["min.insync.replicas"] == "2"
+        assert sorted(registries.image.topic("_schemas").partitions[0].replicas) == [1, 2, 3]
 
     registries.run(story)
-    assert "1" not in minimums, KNOWN_FAULT
 
 
 def test_a_quota_for_reads_only_delays_requests():
