@@ -76,10 +76,10 @@ def test_a_backup_that_outlasts_a_tombstone_restores_no_deleted_key(tmp_path, mo
 
         async def fetch_slowly(*arguments):
             """The first fetch has the key's value. The log lacks the tombstone at the second."""
-            admin.fetch_batches = fetch
-            data = await fetch(*arguments)
+            admin.fetch_with_leader = fetch
+            fetched = await fetch(*arguments)
             await (lab.world.stop_role(leader, "broker") if cause == "a new leader" else expire_tombstone())
-            return data
+            return fetched
 
         for key, configs in CONFIGS.items():
             await lab.admin.create_topic(NewTopic(name=key.topic, partitions=1, replication_factor=3, configs=configs))
@@ -93,7 +93,7 @@ def test_a_backup_that_outlasts_a_tombstone_restores_no_deleted_key(tmp_path, mo
         if cause != "a slow copy":
             await keep_tombstones(86_400_000)
             await asyncio.sleep(0.1)
-        fetch, admin.fetch_batches = admin.fetch_batches, fetch_slowly
+        fetch, admin.fetch_with_leader = admin.fetch_with_leader, fetch_slowly
         assert (await back_up(admin, Folder(tmp_path), Progress())).manifest.is_complete
 
     async def restore(lab):
@@ -141,7 +141,7 @@ def test_a_long_backup_of_compacted_topics_succeeds_although_the_client_forgets_
             await asyncio.gather(*[await producer.send(topic, b"value", key=key) for topic in topics])
             await asyncio.sleep(1)
         admin = lab.client(calls.BackupAdmin, metadata_max_idle_ms=5000, metadata_max_age_ms=1000)
-        fetch, admin.fetch_batches = admin.fetch_batches, fetch_slowly
+        fetch, admin.fetch_with_leader = admin.fetch_with_leader, fetch_slowly
         assert (await back_up(admin, Folder(tmp_path), Progress())).manifest.is_complete
 
     StoryCluster(PROPERTIES).run(story)

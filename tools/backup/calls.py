@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from client.admin.admin import Admin, ResourceType
 from client.admin.cluster import DamagedOffsets
@@ -14,7 +14,7 @@ from client.network.client import Cluster
 from client.network.retry import TRANSIENT, TRANSIENT_OR_UNKNOWN_TOPIC, Deadline
 from client.offsets import READ_UNCOMMITTED, OffsetAndMetadata, OffsetAndTimestamp
 from cluster.errors import ErrorCode, KafkaError
-from cluster.ids import TopicPartition, Uuid
+from cluster.ids import Endpoint, TopicPartition, Uuid
 from cluster.metadata.commands import AlterScramCredentials, UserCredential
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.serde import codec
@@ -54,6 +54,13 @@ _ReadGroups = Callable[[int, list[str], Deadline], Awaitable[dict[str, GroupOffs
 
 class NoBackupApis(BackupError):
     """A broker lacks Blumfeld's APIs for backups."""
+
+
+class ServingLeader(NamedTuple):
+    """The leader that has responded to a fetch. Kafka before 2.1 reports no epoch, so only the endpoint differs."""
+
+    endpoint: Endpoint
+    leader_epoch: int
 
 
 class BackupAdmin(Admin):
@@ -285,9 +292,22 @@ class BackupAdmin(Admin):
         isolation_level: int = READ_UNCOMMITTED,
     ) -> PartitionData:
         """Fetch from the leader. Unless `last_epoch` is -1, it checks that its log has not diverged below `offset`."""
+        data, _ = await self.fetch_with_leader(key, topic_id, offset, last_epoch, max_bytes, isolation_level)
+        return data
+
+    async def fetch_with_leader(
+        self,
+        key: TopicPartition,
+        topic_id: Uuid,
+        offset: int,
+        last_epoch: int,
+        max_bytes: int | None = None,
+        isolation_level: int = READ_UNCOMMITTED,
+    ) -> tuple[PartitionData, ServingLeader]:
+        """Like `fetch_batches`, but also return which leader has responded."""
         deadline = self._cluster.deadline()
 
-        async def attempt() -> PartitionData:
+        async def attempt() -> tuple[PartitionData, ServingLeader]:
             connection, leader_epoch = await self._cluster.leader_connection(key, deadline)
             wanted = FetchPartition(
                 partition=key.partition,
@@ -306,7 +326,7 @@ class BackupAdmin(Admin):
             if data is None or data.error_code:
                 code = response.error_code or ErrorCode.UNKNOWN_SERVER_ERROR if data is None else data.error_code
                 raise failure(code, f"{key.topic}/{key.partition} at offset {offset}")
-            return data
+            return data, ServingLeader(connection.endpoint, leader_epoch)
 
         return await self._cluster.retrying(attempt, deadline, _READ_RETRIABLE)
 

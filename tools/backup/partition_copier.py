@@ -4,13 +4,12 @@ import asyncio
 from dataclasses import replace
 from typing import Final
 
-from client.network.metadata import Leader
 from client.offsets import EARLIEST, OffsetAndTimestamp
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
 from cluster.records.batch import iterate_batches
 from cluster.seams import Buffer
-from tools.backup.calls import BackupAdmin
+from tools.backup.calls import BackupAdmin, ServingLeader
 from tools.backup.compaction_configs import delete_retention_ms_of, read_compaction_configs
 from tools.backup.fetched_batches import checked_batches, has_diverged, whole_batches
 from tools.backup.folder import BatchWriter, Folder
@@ -57,7 +56,7 @@ class PartitionCopier:
         self._delete_retention_ms = delete_retention_ms
         #: When the copy's first batch was fetched, and from which leader.
         self._began_ms = 0
-        self._first_leader: Leader | None = None
+        self._first_leader: ServingLeader | None = None
         #: The copied records below this offset may have lost a tombstone or a marker in a later gap.
         self._doubted_end_offset = 0
         #: For how long the copy had run when it came to that gap.
@@ -108,12 +107,10 @@ class PartitionCopier:
         self.copy = PartitionCopy(is_compacted=self.copy.is_compacted)
 
     async def _copy_chunk(self, end: OffsetAndTimestamp) -> bool:
-        """Fetch once, and return whether more remains."""
-        position = self._position
-        if self._is_empty:
-            self._began_ms, self._first_leader = self._clock.wall_ms(), self._admin.cluster.metadata.leader(self._key)
+        """Fetch once, and return whether more remains. The position has then advanced."""
+        position, asked_ms = self._position, self._clock.wall_ms()
         try:
-            data = await self._admin.fetch_batches(self._key, self._topic_id, position, self._epoch)
+            data, leader = await self._admin.fetch_with_leader(self._key, self._topic_id, position, self._epoch)
         except KafkaError as error:
             if error.code is not ErrorCode.OFFSET_OUT_OF_RANGE:
                 raise
@@ -122,9 +119,8 @@ class PartitionCopier:
             self._discard()
             self._start_at(min(start_offset, end.offset))
             return self._position < end.offset
-        if self._is_empty and self._first_leader != self._admin.cluster.metadata.leader(self._key):
-            # The client had forgotten the idle topic, or the leader has changed. Fetch again, from a known leader.
-            return True
+        if self._is_empty:
+            self._began_ms, self._first_leader = asked_ms, leader
         if has_diverged(data):
             raise _LogChanged
         if not data.records and max(position, data.high_watermark) < end.offset:
@@ -133,7 +129,7 @@ class PartitionCopier:
             return False
         assert isinstance(data.records, bytes | bytearray | memoryview | None), "decoded records are one buffer"
         # A broker always sends the first batch whole, so a partial one is left to be reported as damage.
-        has_more = self._write(whole_batches(self._key, data) or data.records or b"", end)
+        has_more = self._write(whole_batches(self._key, data) or data.records or b"", end, leader)
         if self._writer is not None and self._writer.size_bytes >= FILE_BYTES:
             await self._finish_file()
         return has_more
@@ -145,7 +141,7 @@ class PartitionCopier:
             raise _LogChanged
         return start_offset
 
-    def _write(self, records: Buffer, end: OffsetAndTimestamp) -> bool:
+    def _write(self, records: Buffer, end: OffsetAndTimestamp, leader: ServingLeader) -> bool:
         """Write the batches below the end offset, and return whether more may follow."""
         began_at, size_bytes, last = self._position, 0, None
         for header, has_gap in checked_batches(
@@ -154,7 +150,7 @@ class PartitionCopier:
             if header.next_offset > end.offset or header.leader_epoch > end.leader_epoch >= 0:
                 raise _LogChanged
             if has_gap:
-                self._on_gap(began_at, header.next_offset)
+                self._on_gap(began_at, header.next_offset, leader)
             self._position, self._epoch = header.next_offset, header.leader_epoch
             size_bytes, last = size_bytes + header.size, header
         is_past_end = not records or size_bytes < len(records)
@@ -163,10 +159,10 @@ class PartitionCopier:
             self._writer.append(memoryview(records)[:size_bytes], last)
             self._progress.advance(self._position - began_at, size_bytes)
         if is_past_end and self._position < end.offset:
-            self._on_gap(began_at, end.offset)
+            self._on_gap(began_at, end.offset, leader)
         return not is_past_end and self._position < end.offset
 
-    def _on_gap(self, fetch_offset: int, end_offset: int) -> None:
+    def _on_gap(self, fetch_offset: int, end_offset: int, leader: ServingLeader) -> None:
         """Records below `end_offset` are missing. Compaction may have replaced them with records after the cut."""
         if end_offset > self.copy.end_offset:
             self.outdated = "compaction removed new records before they were copied"
@@ -175,12 +171,12 @@ class PartitionCopier:
                 # cannot rule this out, because the topic's config may have been another meanwhile.
                 raise _LogChanged
             if not self._is_empty:
-                self._check_leader()
+                self._check_leader(leader)
                 self._doubted_end_offset, self._gap_after_ms = fetch_offset, self._clock.wall_ms() - self._began_ms
 
-    def _check_leader(self) -> None:
+    def _check_leader(self, leader: ServingLeader) -> None:
         """Each replica compacts by itself. One may have removed a tombstone while another still has the key's value."""
-        if self._admin.cluster.metadata.leader(self._key) != self._first_leader:
+        if leader != self._first_leader:
             self.outdated = "its leader changed"
             raise _LogChanged
 
@@ -199,7 +195,7 @@ class PartitionCopier:
         self._progress.total += end_offset - offset
         while offset < end_offset:
             try:
-                data = await self._admin.fetch_batches(self._key, self._topic_id, offset, -1)
+                data, leader = await self._admin.fetch_with_leader(self._key, self._topic_id, offset, -1)
             except KafkaError as error:
                 if error.code is not ErrorCode.OFFSET_OUT_OF_RANGE:
                     raise
@@ -207,7 +203,7 @@ class PartitionCopier:
                 self._start_at(min(await self._log_start_above(offset), self.copy.end_offset))
                 offset, in_log = self.copy.start_offset, 0
                 continue
-            self._check_leader()
+            self._check_leader(leader)
             headers = [header for _, header in iterate_batches(whole_batches(self._key, data))]
             in_log += sum(each.record_count for each in headers if each.last_offset < end_offset)
             next_offset = min(headers[-1].next_offset, end_offset) if headers else end_offset

@@ -13,7 +13,7 @@ from client.errors import failure
 from client.network.client import Cluster
 from client.offsets import LATEST, OffsetAndTimestamp
 from cluster.errors import ErrorCode
-from cluster.ids import TopicPartition, Uuid
+from cluster.ids import Endpoint, TopicPartition, Uuid
 from cluster.metadata.image import TopicImage
 from cluster.records.batch import iterate_batches, stamp
 from cluster.records.record import NewRecord, build_batch, decode_records
@@ -50,7 +50,7 @@ class Rig(BackupAdmin):
 
     def __init__(self, directory, *batches, start=0):
         super().__init__(cluster=_OneBroker(self))
-        self._directory = directory
+        self._directory, self.endpoint = directory, Endpoint("first", 1)
         self.topic_id, self.cluster_id = Uuid(b"1" * 16), "first"
         self.config = {"cleanup.policy": "delete", "delete.retention.ms": "86400000"}
         self.before_fetch = lambda: None

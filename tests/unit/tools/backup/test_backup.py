@@ -290,7 +290,7 @@ def test_a_slow_copy_of_a_compacted_log_succeeds_while_retention_deletes_its_sta
 
     source = Rig(tmp_path, *numbered(0, 30), *numbered(31, 32))
     source.config = {"cleanup.policy": "compact,delete", "delete.retention.ms": "0"}
-    fetch, source.fetch_batches = source.fetch_batches, fetch_and_delete
+    fetch, source.fetch_with_leader = source.fetch_with_leader, fetch_and_delete
     source.back_up()
     assert source.restored().visible()[2][-20:] == source.visible()[2][-20:]
 
@@ -439,7 +439,7 @@ def test_a_lost_range_is_named_and_its_partition_is_skipped_on_request(tmp_path)
     source.back_up()
     earlier, damage = source.visible(), None
     source.set_log(*numbered(0, 9))
-    source.fetch_batches, source.damage_of = unreadable, damage_of
+    source.fetch_with_leader, source.damage_of = unreadable, damage_of
     with pytest.raises(KafkaError, match="the disk"):
         source.back_up(skip_offline=True)
     damage = DamagedOffsets(partition=TopicPartition("t", 0), first_offset=5, last_offset=6, is_lost=True)
@@ -456,10 +456,10 @@ def test_an_old_record_format_is_refused_by_name(tmp_path):
     async def fetch_old(*_):
         batch = bytearray(batch_at(0, "a"))
         batch[16] = 1
-        return SimpleNamespace(records=batch, diverging_epoch=None)
+        return SimpleNamespace(records=batch, diverging_epoch=None), None
 
     source = Rig(tmp_path, batch_at(0, "a"))
-    source.fetch_batches = fetch_old
+    source.fetch_with_leader = fetch_old
     with pytest.raises(BackupError, match="t/0 has records of format 1"):
         source.back_up()
 
