@@ -170,9 +170,10 @@ class PartitionCopier:
                 # The gap may have held a tombstone or a marker for the records of an earlier run. The age of that run
                 # cannot rule this out, because the topic's config may have been another meanwhile.
                 raise _LogChanged
-            if not self._is_empty:
-                self._check_leader(leader)
-                self._doubted_end_offset, self._gap_after_ms = fetch_offset, self._clock.wall_ms() - self._began_ms
+        # A gap below the previous cut counts too: a new leader may have supplied records that the old one had removed.
+        if not self._is_empty and not self.copy.first_size_bytes:
+            self._check_leader(leader)
+            self._doubted_end_offset, self._gap_after_ms = fetch_offset, self._clock.wall_ms() - self._began_ms
 
     def _check_leader(self, leader: ServingLeader) -> None:
         """Each replica compacts by itself. One may have removed a tombstone while another still has the key's value."""

@@ -19,7 +19,7 @@ from client.admin.cluster import DamagedOffsets
 from client.network.metadata import PartitionMetadata, TopicMetadata
 from client.offsets import OffsetAndMetadata
 from cluster.errors import ErrorCode, KafkaError
-from cluster.ids import TopicPartition, Uuid
+from cluster.ids import Endpoint, TopicPartition, Uuid
 from cluster.metadata.topic_names import CONSUMER_OFFSETS, REPLAY_LEDGER
 from cluster.records.batch import HEADER_SIZE, parse_header, stamp
 from cluster.records.compression import CompressionType
@@ -278,6 +278,30 @@ def test_a_compacted_log_is_copied_again_if_a_tombstone_may_have_come_and_gone(t
     source.config = {"cleanup.policy": policy, "delete.retention.ms": retention_ms}
     source.back_up()
     source.set_log(batch_at(1, "other"), batch_at(3, "last"))
+    source.back_up()
+    assert source.restored().visible() == source.visible()
+
+
+@pytest.mark.parametrize(("last_leader", "retention_ms"), [("second", "0"), ("third", "86400000")])
+def test_no_tombstone_is_missed_among_offsets_that_were_a_gap_at_the_previous_cut(tmp_path, last_leader, retention_ms):
+    """The first leader has removed offsets 1 to 3. The second still has the value, whose tombstone is at offset 2."""
+
+    def next_state():
+        if states:
+            leader, batches = states.pop(0)
+            source.endpoint = Endpoint(leader, 1)
+            source.set_log(*batches)
+
+    other, value, tombstone = batch_at(0, "other"), batch_at(1, "k=1" * 20), batch_at(2, "k=")
+    old, new = batch_at(3, "x=1"), batch_at(4, "x=2")
+    source = Rig(tmp_path, other, value, tombstone, old)
+    source.config = {"cleanup.policy": "compact", "delete.retention.ms": retention_ms}
+    states = [
+        ("first", [other, new]),
+        ("second", [other, value, tombstone, old, new]),
+        (last_leader, [other, old, new]),
+    ]
+    source.before_fetch = next_state
     source.back_up()
     assert source.restored().visible() == source.visible()
 
