@@ -53,6 +53,8 @@ def untested_at_sinks(plan: Plan, uses: Mapping[str, SinkUse]) -> list[str]:
         if (use := uses.get(variable)) is None:
             lines.append(f"any fault at {variable}, as the program sends nothing there without faults")
             continue
+        if use.has_writes and not plan.check:
+            lines.append(f"any loss at {variable}, as only topics are compared -> pass --check")
         if not use.has_writes:
             lines.append(f"whether a fault at {variable} has hit a write, as none of its requests is a readable write")
         if not use.can_get_errors:

@@ -33,7 +33,7 @@ def test_each_gap_is_named_with_the_option_that_closes_it():
 
 
 def test_the_faults_that_a_sink_cannot_get_are_named():
-    plan = SimpleNamespace(sinks=[SimpleNamespace(variable=each) for each in "ABCD"])
+    plan = SimpleNamespace(sinks=[SimpleNamespace(variable=each) for each in "ABCD"], check="rows")
     assert [each.partition(",")[0] for each in untested_at_sinks(plan, sinks_for([POST, TEXT, TLS]))] == [
         "error responses from B",
         "whether a fault at C has hit a write",

@@ -258,3 +258,11 @@ class OneLetterForEachKey(Program):
 def test_a_dead_letter_excuses_only_its_own_part_of_a_row(program, passes):
     code, report = verdict_of(Parts("total", "after-each", "dead-letter", "three-keys"), program=program)
     assert (code == PASSED) == passes, report
+
+
+@pytest.mark.parametrize("check", [None, "/rows"])
+def test_a_sink_whose_data_is_not_compared_is_named(check):
+    parts = Parts("upsert-and-topic", "after-each", "exits", "one-for-each-key")
+    code, report = verdict_of(parts, check=check, scenarios=("writes-refused",))
+    assert code == PASSED, report
+    assert ("not tested: any loss at API, as only topics are compared -> pass --check" in report) == (not check)
