@@ -18,7 +18,7 @@ from testkit.verdict.findings import Undecided as Undecided
 from testkit.verdict.ids import unique_fields
 from testkit.verdict.reference import Reference, identity
 from testkit.verdict.reference import make_reference as make_reference
-from testkit.verdict.totals import can_fall, changed_fields, compare_totals, number_fields
+from testkit.verdict.totals import changed_fields, compare_totals, falling_fields, number_fields
 
 
 class Difference(NamedTuple):
@@ -232,7 +232,7 @@ def _compare_totals(reference: Reference, found: Sequence[Output], *, exactly_on
 
 
 def _judge_falling_totals(reference: Reference, finding: Finding) -> Finding:
-    if finding.verdict is Verdict.DOUBLED and can_fall(reference.records, reference.id_fields):
+    if finding.verdict is Verdict.DOUBLED and falling_fields(reference.records, reference.id_fields):
         reason = f"{finding.reason}, but totals also fall, so a record may be lost"
         return Finding(Verdict.UNDECIDED, f"{reason} -> name only growing totals with --id-field", finding.records)
     return finding

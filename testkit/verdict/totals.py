@@ -55,15 +55,15 @@ def changed_fields(expected: Sequence[Output], found: Sequence[Output]) -> dict[
     return changed
 
 
-def can_fall(records: Sequence[Output], names: Collection[str]) -> bool:
-    """Return whether any total is lower than the one before it."""
+def falling_fields(records: Sequence[Output], names: Collection[str]) -> set[str]:
+    """Return the fields in which a total is lower than the one before it."""
     last: _Totals = {}
+    falling: set[str] = set()
     for record in records:
         new = _totals([record], names)
-        if any(key in last and number < last[key][0] for key, (number, _) in new.items()):
-            return True
+        falling.update(key[2] for key, (number, _) in new.items() if key in last and number < last[key][0])
         last |= new
-    return False
+    return falling
 
 
 def _is_equal(first: float, second: float) -> bool:
@@ -94,13 +94,13 @@ def check_totals_agree(first: Sequence[Output], second: Sequence[Output], names:
 
 def compare_totals(expected: Sequence[Output], found: Sequence[Output], names: Collection[str]) -> Finding:
     totals = _totals(found, names)
-    low: dict[Output, None] = {}
-    high: dict[Output, None] = {}
+    low: dict[Output, set[str]] = {}
+    high: dict[Output, set[str]] = {}
     for key, (number, record) in _totals(expected, names).items():
         is_missing = key not in totals
         reached = totals.pop(key, (0, record))[0]
         if not _is_equal(reached, number):
-            (low if is_missing or reached < number else high)[record] = None
+            (low if is_missing or reached < number else high).setdefault(record, set()).add(key[2])
     topics = {each.topic for each in expected}
     new_keys = [record for _, record in totals.values() if record.topic in topics]
     if low and (others := [*new_keys, *(each for each in found if each.topic not in topics)]):
@@ -108,6 +108,14 @@ def compare_totals(expected: Sequence[Output], found: Sequence[Output], names: C
         return Finding(
             Verdict.UNDECIDED, f"{reason} -> name the topics that count with --output, or use --check", others
         )
+    if low and low.keys() <= high.keys():
+        # A repeat raises a count and a sum, but can lower their average. A loss does the opposite.
+        falling = falling_fields(expected, names)
+        if all(len(high[each] - falling) >= max(1, len(low[each] - falling)) for each in low):
+            fields = sorted(set().union(*low.values()))
+            reason = f"{count(len(low), 'key')} too low in {', '.join(fields)}, but too high in another field"
+            ignored = " ".join(f"--ignore-field {each}" for each in fields)
+            return Finding(Verdict.UNDECIDED, f"{reason} -> if a repeat can lower that, pass {ignored}", list(low))
     if low:
         return Finding(Verdict.LOST, f"{count(len(low), 'total')} too low", list(low))
     if new_keys:

@@ -300,3 +300,17 @@ def test_a_new_field_beside_a_clock_is_no_pass(usual, changed):
     assert (verdict, records) == ("undecided", later[:1])
     assert compare(make_reference(first, second, 10, ignored_fields=reason.split()[-1:]), found).verdict == "right"
     assert compare(without_changing_fields(reference, later), found).verdict == "right"
+
+
+@pytest.mark.parametrize("amounts", [(10, 20, 30), (20, 30, 10), (30, 20, 10)])
+def test_an_average_that_a_repeat_has_lowered_is_no_loss(amounts):
+    def run(*values):
+        totals = ({"count": n, "sum": sum(values[:n]), "mean": sum(values[:n]) / n} for n in range(1, len(values) + 1))
+        return [Output("totals", b"k", json.dumps(each).encode()) for each in totals]
+
+    runs, repeated = (run(*amounts), run(*amounts), 3), run(*amounts, 10)
+    reference = make_reference(*runs, totals=True)
+    verdict, reason, _ = compare(reference, repeated)
+    assert (verdict, reason.rpartition(", ")[2]) == ("undecided", "pass --ignore-field mean")
+    assert compare(make_reference(*runs, totals=True, ignored_fields=["mean"]), repeated).verdict == "doubled"
+    assert [compare(reference, run(20, kept)).verdict for kept in (10, 30)] == ["lost", "lost"]
