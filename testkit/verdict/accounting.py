@@ -1,7 +1,7 @@
 """Judges a run by its inputs alone, without a reference, and says what has become of them. No I/O."""
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Final
 
 from client.wording import count
@@ -37,6 +37,30 @@ def judge_every_input(tracer: Tracer, outputs: Sequence[Output]) -> Finding:
         )
     lost = f"{'at least ' if excused_count else ''}{len(absent) - excused_count}"
     return Finding(Verdict.LOST, f"{lost} of {len(tracer.inputs)} inputs have no output", absent)
+
+
+def doubt_a_guessed_id(
+    finding: Finding, tracer: Tracer, outputs: Sequence[Output], id_fields: Collection[str]
+) -> Finding:
+    """Give no verdict if the outputs that share an id are enough for the inputs that seem to have no output.
+
+    The field that was taken for the id may then be a foreign key, such as the number of a customer.
+    """
+    guessed = {
+        topic: link.path
+        for topic, links in tracer.links.items()
+        for link in links
+        if link.path not in (link.input_id.name, *id_fields)
+    }
+    sizes = outputs_per_input(tracer, [each for each in set(outputs) if each.topic in guessed])
+    if finding.verdict is not Verdict.LOST or sizes.total() - len(sizes) < len(finding.records):
+        return finding
+    (topic, _), _ = max(sorted(sizes.items()), key=lambda each: each[1])
+    return Finding(
+        Verdict.UNDECIDED,
+        f"{finding.reason} if {guessed[topic]} in {topic} is the id of the input, but several outputs share its values "
+        "-> let each output repeat the id, and name that field with --id-field",
+    )
 
 
 def judge_accepted(reference: Reference, accepted: Sequence[Output], outputs: Sequence[Output]) -> Finding:

@@ -7,7 +7,7 @@ from typing import Final
 
 from client import ConsumerRecord
 from cluster.ids import TopicPartition
-from testkit.verdict.accounting import describe_inputs, judge_every_input
+from testkit.verdict.accounting import describe_inputs, doubt_a_guessed_id, judge_every_input
 from testkit.verdict.causes import Evidence
 from testkit.verdict.fields import CHECK, Output
 from testkit.verdict.findings import Finding, Undecided, Verdict
@@ -292,7 +292,9 @@ async def _require_every_input(trial: Trial, outcome: Outcome) -> None:
     inputs = await trial.stage.decode(trial.stage.records)
 
     def finding() -> Finding:
-        return judge_every_input(Tracer(inputs, outcome.outputs, plan.id_fields, plan.dead_letters), outcome.outputs)
+        outputs = outcome.outputs
+        tracer = Tracer(inputs, outputs, plan.id_fields, plan.dead_letters)
+        return doubt_a_guessed_id(judge_every_input(tracer, outputs), tracer, outputs, plan.id_fields)
 
     if finding().is_whole:
         return

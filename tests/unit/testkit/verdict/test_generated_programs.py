@@ -266,3 +266,22 @@ def test_a_sink_whose_data_is_not_compared_is_named(check):
     code, report = verdict_of(parts, check=check, scenarios=("writes-refused",))
     assert code == PASSED, report
     assert ("not tested: any loss at API, as only topics are compared -> pass --check" in report) == (not check)
+
+
+@pytest.mark.parametrize(
+    ("customer_count", "shows_order", "dropped", "expected"),
+    [(5, False, 0, UNDECIDED), (20, False, 0, UNDECIDED), (5, True, 0, PASSED), (5, True, 7, LOST)],
+)
+def test_a_foreign_key_is_not_taken_for_the_id_of_an_input(customer_count, shows_order, dropped, expected):
+    class Bills(Program):
+        async def work(self, event, offsets):
+            bill = {"bill": f"B{event['id']:0>6}", "customer": {"id": event["customer"]}}
+            if event["id"] != str(dropped):
+                order = {"order": {"id": event["id"]}} if shows_order else {}
+                await self.clients.send("bills", None, json.dumps(bill | order).encode())
+
+    events = [{"id": str(n), "customer": n % customer_count + 1} for n in range(1, 25)]
+    parts = Parts("topic", "after-each", "exits", "")
+    code, report = verdict_of(parts, events, Bills, every_input=True, scenarios=("backlog",))
+    assert code == expected, report
+    assert ("if customer.id in bills is the id of the input" in report) == (code == UNDECIDED)
