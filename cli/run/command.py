@@ -95,11 +95,9 @@ class _ClusterStartFailed(click.ClickException):
 @click.option(
     "--settle",
     "settle_ms",
-    callback=parse_duration,
+    callback=lambda context, option, value: None if value is None else parse_duration(context, option, value),
     metavar="DURATION",
-    default="35s",
-    show_default=True,
-    help="How long a program with stored state, such as an outbox, may take to write a missing record.",
+    help="How long COMMAND may take to write a missing record; by default 35s if it stores state, and otherwise 7s.",
 )
 @click.option(
     "--timeout",

@@ -183,9 +183,10 @@ class Outcome:
         """How long to wait for a missing record. Only a program with state, such as an outbox, can still have it."""
         traffic = self._trial.traffic
         stage = self._stage
+        if stage.plan.settle_ms is not None:
+            return stage.plan.settle_ms / 1000
         has_state = stage.has_state or any(key.topic in traffic.written for key in traffic.current_start.last_fetch)
-        settle_s = stage.plan.settle_ms / 1000
-        return settle_s if has_state else min(settle_s, _USUAL_PAUSE_S)
+        return _LONG_PAUSE_S if has_state else _USUAL_PAUSE_S
 
 
 async def take_reference(stage: Stage) -> tuple[Reference, Profile]:

@@ -21,7 +21,8 @@ class Plan:
     reset: str | None
     scenarios: tuple[str, ...]
     hold_ms: int
-    settle_ms: int
+    #: None if the user has not chosen a time.
+    settle_ms: int | None
     timeout_ms: int
     every_input: bool = False
     ignored_fields: tuple[str, ...] = ()

@@ -84,7 +84,8 @@ class Stage:
     @property
     def has_state(self) -> bool:
         """Whether the program may have stored records outside the cluster."""
-        return bool(self.plan.reset or self.plan.check) or any(files for *_, files in os.walk(self._state_directory))
+        has_files = any(files for *_, files in os.walk(self._state_directory))
+        return has_files or bool(self.plan.reset or self.plan.check or self.plan.sinks)
 
     def variables(self, servers: str, state_directory: Path | None = None) -> dict[str, str]:
         state_directory = state_directory or self._state_directory

@@ -10,9 +10,10 @@ from contextlib import suppress
 
 import pytest
 
+from testkit.verdict.stage import Stage
 from tests.levels import ALL, LEVEL_VARIABLE
 from tests.unit.testkit.verdict.programs import OUTPUTS, Parts, Program, all_programs, events_in
-from tests.unit.testkit.verdict.virtual_stage import verdict_of
+from tests.unit.testkit.verdict.virtual_stage import VirtualStage, verdict_of
 
 pytestmark = pytest.mark.long
 PASSED, LOST, UNDECIDED = 0, 11, 13
@@ -285,3 +286,41 @@ def test_a_foreign_key_is_not_taken_for_the_id_of_an_input(customer_count, shows
     code, report = verdict_of(parts, events, Bills, every_input=True, scenarios=("backlog",))
     assert code == expected, report
     assert ("if customer.id in bills is the id of the input" in report) == (code == UNDECIDED)
+
+
+class Outbox(Program):
+    """A bill that has failed waits in the server's markers, which the program sends every 20 s."""
+
+    async def run(self):
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(super().run())
+            while True:
+                await asyncio.sleep(20)
+                for name in list(self.clients.stage.api.markers):
+                    await self.ship(name)
+
+    async def ship(self, name):
+        with suppress(OSError):
+            await self.clients.send("bills", None, name.encode())
+            await self.clients.call("DELETE", f"/markers/{name}")
+
+    async def work(self, event, offsets):
+        await self.clients.call("PUT", f"/markers/{event['event']}", "open")
+        await self.ship(event["event"])
+
+
+@pytest.mark.parametrize(
+    ("options", "expected"),
+    [
+        ({"settle_ms": 60_000}, PASSED),
+        ({"settle_ms": 60_000, "sinks": ()}, PASSED),
+        ({"settle_ms": None}, PASSED),
+        ({"settle_ms": None, "sinks": ()}, LOST),
+    ],
+)
+def test_an_outbox_is_awaited_behind_a_sink_or_for_the_given_time(monkeypatch, tmp_path, options, expected):
+    monkeypatch.setattr(VirtualStage, "has_state", Stage.has_state)
+    monkeypatch.setattr(VirtualStage, "_state_directory", tmp_path, raising=False)
+    parts = Parts("upsert-and-topic", "after-each", "exits", "one-for-each-key")
+    code, report = verdict_of(parts, program=Outbox, check=None, reset=None, scenarios=("writes-refused",), **options)
+    assert code == expected, report
