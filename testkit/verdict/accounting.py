@@ -5,7 +5,7 @@ from collections.abc import Collection, Sequence
 from typing import Final
 
 from client.wording import count
-from testkit.verdict.fields import Output
+from testkit.verdict.fields import CHECK, Output
 from testkit.verdict.findings import Finding, Verdict
 from testkit.verdict.reference import Reference
 from testkit.verdict.tracing import Tracer
@@ -63,26 +63,34 @@ def doubt_a_guessed_id(
     )
 
 
-def judge_accepted(reference: Reference, accepted: Sequence[Output], outputs: Sequence[Output]) -> Finding:
-    """Require, for each id that a service has accepted, as many outputs in each topic as ids have without faults."""
+def judge_accepted(
+    reference: Reference, accepted: Sequence[Output], outputs: Sequence[Output], *, only_topics: bool = False
+) -> Finding:
+    """Require, for each id that a service has accepted, as many outputs in each topic as ids have without faults.
+
+    With `only_topics`, the check command has found the rows of all ids by itself.
+    """
     tracer = reference.tracer.for_inputs(accepted)
     # A service may also write the ids of calls that have failed.
     outputs = [each for each in outputs if tracer.sources(each) or not reference.is_traced(each.topic)]
-    if not (finding := judge_every_input(tracer, outputs)).is_whole:
+    has_rows = only_topics and CHECK in tracer.links
+    if not (has_rows or (finding := judge_every_input(tracer, outputs)).is_whole):
         return finding
+    topics = [each for each in tracer.links if not (only_topics and each == CHECK)]
     usual = outputs_per_input(reference.tracer, reference.records)
     counts = outputs_per_input(tracer, outputs)
-    written = sorted(tracer.account(outputs).written)
+    account = tracer.account(outputs)
+    written = sorted(account.written | account.absent)
     lacking: dict[Output, None] = {}
     doubled: dict[Output, None] = {}
-    for topic in filter(reference.is_traced, tracer.links):
+    for topic in filter(reference.is_traced, topics):
         sizes = [usual[topic, position] for position in range(reference.input_count)]
         fewest, most = min(sizes), max(sizes)
         lacking |= {accepted[each]: None for each in written if counts[topic, each] < fewest}
         doubled |= {accepted[each]: None for each in written if counts[topic, each] > most}
     if lacking:
         return Finding(Verdict.LOST, f"{len(lacking)} of {len(accepted)} inputs lack an output", list(lacking))
-    for topic in uneven_topics(reference):
+    for topic in (each for each in uneven_topics(reference) if each in topics):
         if reference.is_traced(topic):
             sizes_by_id = {each: usual[topic, position] for position, each in enumerate(reference.tracer.inputs)}
             shortfall = sum(max(0, sizes_by_id.get(accepted[each], 0) - counts[topic, each]) for each in written)
@@ -95,7 +103,19 @@ def judge_accepted(reference: Reference, accepted: Sequence[Output], outputs: Se
             return Finding(Verdict.UNDECIDED, f"{reason} -> {advice}")
     if doubled:
         return Finding(Verdict.DOUBLED, f"{len(doubled)} written again", list(doubled))
-    return finding
+    return Finding(Verdict.RIGHT)
+
+
+def topics_in_place_of_outputs(reference: Reference, accepted: Sequence[Output], outputs: Sequence[Output]) -> set[str]:
+    """Return the topics that mention an accepted id for which a usual topic has no record."""
+    tracer = reference.tracer.for_inputs(accepted)
+    counts = outputs_per_input(tracer, outputs)
+    traced = [*filter(reference.is_traced, tracer.links)]
+    return {
+        each.topic
+        for each in outputs
+        if any(not counts[topic, position] for position in tracer.mentions(each).certain for topic in traced)
+    }
 
 
 def uneven_topics(reference: Reference) -> list[str]:

@@ -5,11 +5,14 @@ from collections.abc import Collection, Mapping, Sequence
 from client.wording import count
 from testkit.proxy.sink_requests import Effect
 from testkit.verdict.accounting import uneven_topics
+from testkit.verdict.fields import CHECK
 from testkit.verdict.findings import Verdict
 from testkit.verdict.plan import Plan
 from testkit.verdict.reference import Reference
 from testkit.verdict.report import Result
 from testkit.verdict.sinks import SinkUse
+from testkit.verdict.stage import INTERNAL_TOPIC
+from testkit.verdict.trial import Profile
 
 
 def untested(
@@ -39,11 +42,40 @@ def untested(
     return lines + (["any field of the outputs but their ids"] if plan.drive else _unchecked_output(plan, reference))
 
 
-def uncompared_topics(plan: Plan, ignored: Collection[str]) -> list[str]:
-    """Name the topics that are left out although no --output has chosen the topics."""
-    topics = () if plan.outputs else sorted(set(ignored).difference(plan.dead_letters))
-    reason = "as the program writes there before any input -> name all topics that count with --output"
-    return [f"any record in {', '.join(topics)}, {reason}"] if topics else []
+def unnamed_topics(plan: Plan, profile: Profile, written: Collection[str]) -> list[str]:
+    """Name the topics that the program has written in any run, but at which no fault is aimed."""
+    left = {*written, *profile.ignored}.difference(profile.outputs, plan.outputs, plan.dead_letters)
+    internal = {each for each in left if each in plan.inputs or INTERNAL_TOPIC.search(each)}
+    lines = []
+    if ignored := sorted((left - internal) & profile.ignored):
+        topics = ", ".join(ignored)
+        lines.append(
+            f"any write to {topics} under a fault, and any record there "
+            f"-> if none may be lost, add {_options('--output', ignored)}"
+            if plan.outputs
+            else f"any record in {topics}, as the program writes there before any input "
+            "-> name all topics that count with --output"
+        )
+    if after_faults := sorted(left - internal - profile.ignored):
+        advice = f"if it has dead letters, pass {_options('--dead-letter', after_faults)}"
+        lines.append(f"any write to {', '.join(after_faults)} under a fault -> {advice}")
+    if topics := ", ".join(sorted(internal)):
+        lines.append(f"any write to {topics} under a fault, as input topics and internal topics get none")
+    return lines
+
+
+def guessed_dead_letters(plan: Plan, reference: Reference, topics: Collection[str]) -> set[str]:
+    """Warn of those `topics` with dead letters that the user has not named. Such a topic may be a mere log."""
+    usual = {each.topic for each in reference.records}
+    return {
+        f"outputs are missing, and records in {topic} were taken for their dead letters "
+        f"-> if that is right, pass --dead-letter {topic}; if not, the program has lost those outputs"
+        for topic in set(topics).difference(usual, plan.outputs, plan.dead_letters, [CHECK])
+    }
+
+
+def _options(option: str, values: Sequence[str]) -> str:
+    return " ".join(f"{option} {each}" for each in values)
 
 
 def untested_at_sinks(plan: Plan, uses: Mapping[str, SinkUse]) -> list[str]:

@@ -7,16 +7,16 @@ import signal
 import tempfile
 import time
 from collections import Counter
-from collections.abc import Callable
 from contextlib import ExitStack
+from functools import partial
 from typing import Final
 
 from client import Producer
-from testkit.verdict.accounting import judge_accepted, judge_every_input
+from testkit.verdict.accounting import judge_accepted, judge_every_input, topics_in_place_of_outputs
 from testkit.verdict.fields import Output
 from testkit.verdict.findings import Finding, NotStarted, Undecided, Verdict
 from testkit.verdict.judge import conclude
-from testkit.verdict.outcome import QUIET_S, Failure, Outcome, check_the_check, check_the_sinks
+from testkit.verdict.outcome import QUIET_S, Failure, Judge, Outcome, check_the_check, check_the_sinks
 from testkit.verdict.program import Program
 from testkit.verdict.reference import Reference
 from testkit.verdict.stage import DRIVE, POLL_S, Stage
@@ -130,12 +130,12 @@ class DrivenTrial(Trial):
         self.mark_active()
 
 
-async def _run_to_the_end(trial: DrivenTrial, judge: Callable[[list[Output]], Finding]) -> tuple[Finding, list[Output]]:
+async def _run_to_the_end(trial: DrivenTrial, judge: Judge, judge_topics: Judge) -> tuple[Finding, list[Output]]:
     """Call the service with the remaining ids, and judge. An id is lost only if a further start does not write it."""
     outcome = Outcome(trial)
 
     def finding() -> Finding:
-        return outcome.own_finding or judge(outcome.outputs)
+        return outcome.judged_by(judge, judge_topics)
 
     def quiet_s() -> float:
         if finding().is_whole:
@@ -170,8 +170,12 @@ async def take_driven_reference(stage: Stage) -> tuple[Reference, Profile]:
             inputs = list(dict.fromkeys((*trial.accepted, *trial.offered)))
             return Tracer(inputs, outputs, plan.id_fields, plan.dead_letters).for_inputs(list(trial.accepted))
 
+        def judge(outputs: list[Output]) -> Finding:
+            return judge_every_input(tracer_for(outputs), outputs)
+
         trial.is_reference = True
-        finding, outputs = await _run_to_the_end(trial, lambda found: judge_every_input(tracer_for(found), found))
+        # It is not yet known which ids the topics should have.
+        finding, outputs = await _run_to_the_end(trial, judge, lambda _: Finding(Verdict.RIGHT))
         if finding.verdict is Verdict.UNDECIDED:
             raise Undecided(finding.reason)
         if finding.verdict is not Verdict.RIGHT:
@@ -187,5 +191,7 @@ async def take_driven_reference(stage: Stage) -> tuple[Reference, Profile]:
 
 
 async def finish_driven(trial: DrivenTrial, reference: Reference) -> Finding:
-    finding, _ = await _run_to_the_end(trial, lambda found: judge_accepted(reference, trial.accepted, found))
+    judge = partial(judge_accepted, reference, trial.accepted)
+    finding, outputs = await _run_to_the_end(trial, judge, partial(judge, only_topics=True))
+    trial.dead_letter_topics = topics_in_place_of_outputs(reference, trial.accepted, outputs)
     return conclude(finding, unfinished="" if finding.is_whole else trial.loss_excuse, unfired=trial.unfired)

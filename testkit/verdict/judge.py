@@ -104,6 +104,15 @@ def compare(
     return Finding(Verdict.DOUBLED if doubled else Verdict.RIGHT, "; ".join(filter(None, remarks)), doubled)
 
 
+def dead_letter_topics(reference: Reference, found: Sequence[Output], read_topics: Collection[str]) -> set[str]:
+    """Return the topics whose records replace missing ones."""
+    missing, _, unknown = difference(reference, found)
+    if reference.is_totals or not (missing and unknown):
+        return set()
+    letters = DeadLetters(reference, unknown, read_topics)
+    return {letter.topic for each in missing for letter in letters.certain_for(each)}
+
+
 def _judge_missing(reference: Reference, missing: list[Output], others: list[Output], letters: DeadLetters) -> Finding:
     """Judge records that have no dead letter. They are lost if the `others` are too few to replace them."""
     possible = [(each, letters.possible_for(each)) for each in missing]

@@ -11,7 +11,7 @@ from testkit.verdict.accounting import describe_inputs, doubt_a_guessed_id, judg
 from testkit.verdict.causes import Evidence
 from testkit.verdict.fields import CHECK, Output
 from testkit.verdict.findings import Finding, Undecided, Verdict
-from testkit.verdict.judge import compare, conclude, is_beyond_repair
+from testkit.verdict.judge import compare, conclude, dead_letter_topics, is_beyond_repair
 from testkit.verdict.reference import Reference, make_reference
 from testkit.verdict.stage import INTERNAL_TOPIC, Stage
 from testkit.verdict.tracing import Tracer
@@ -28,6 +28,8 @@ QUIET_S: Final = 1.5
 _ROUNDS_MAX: Final = 4
 #: A program that keeps working is awaited for this many times --timeout.
 _BUSY_TIMEOUTS_MAX: Final = 3
+
+Judge = Callable[[list[Output]], Finding]
 
 
 class Failure(Exception):
@@ -95,17 +97,31 @@ class Outcome:
         if self.check_code not in (0, *_CHECK_VERDICTS):
             raise Undecided(f"the check command ended with {self.check_code} -> end with 0, 11 (lost) or 12 (doubled)")
 
-    @property
-    def own_finding(self) -> Finding | None:
-        """The failure that a check command has found by itself, if any."""
-        if verdict := _CHECK_VERDICTS.get(self.check_code):
-            return Finding(verdict, f"the check command ended with {self.check_code}", self._rows)
-        return None
+    def judged_by(self, judge: Judge, judge_topics: Judge) -> Finding:
+        """Judge the outputs. A check command that has found doubled rows leaves only the topics to be judged."""
+        self._trial.doubt_about_topics = ""
+        if (verdict := _CHECK_VERDICTS.get(self.check_code)) is None:
+            return judge(self.outputs)
+        topics = [each for each in self.outputs if each.topic != CHECK]
+        if verdict is Verdict.DOUBLED and not (found := judge_topics(topics)).is_whole:
+            if judge(self.outputs).is_whole:
+                self._trial.doubt_about_topics = (
+                    f"{found.reason}, unless the lines of --check are dead letters -> let --check print no messages"
+                )
+            elif found.verdict is Verdict.LOST:
+                return found
+            else:
+                self._trial.doubt_about_topics = found.reason
+        return Finding(verdict, f"the check command ended with {self.check_code}", self._rows)
 
     def finding(self, reference: Reference) -> Finding:
-        return self.own_finding or compare(
-            reference, self.outputs, self._trial.traffic.read_topics, exactly_once=self._stage.plan.exactly_once
-        )
+        read_topics, exactly_once = self._trial.traffic.read_topics, self._stage.plan.exactly_once
+
+        def judge(found: list[Output]) -> Finding:
+            return compare(reference, found, read_topics, exactly_once=exactly_once)
+
+        rows = [each for each in reference.records if each.topic == CHECK]
+        return self.judged_by(judge, lambda found: judge(rows + found))
 
     async def _group_offsets(self, group: str) -> dict[TopicPartition, int]:
         admin = self._stage.admin
@@ -347,6 +363,7 @@ async def finish(trial: Trial, reference: Reference) -> Finding:
         await outcome.collect()
         finding = outcome.finding(reference)
         trial.outputs = outcome.outputs
+        trial.dead_letter_topics = dead_letter_topics(reference, outcome.outputs, trial.traffic.read_topics)
         trial.inputs_text = describe_inputs(reference.tracer, reference.records, outcome.outputs)
         new_count = len(outcome.outputs) - earlier_count
         is_over = (

@@ -22,7 +22,7 @@ from testkit.verdict.accounting import describe_inputs
 from testkit.verdict.broker_warnings import BrokerWarnings, with_unsupported_request
 from testkit.verdict.causes import DELIVERIES_MAX, Evidence, Habit
 from testkit.verdict.control import Controls
-from testkit.verdict.coverage import uncompared_topics, untested, untested_at_sinks
+from testkit.verdict.coverage import guessed_dead_letters, unnamed_topics, untested, untested_at_sinks
 from testkit.verdict.driven import DrivenTrial, finish_driven, take_driven_reference
 from testkit.verdict.fault_table import (
     ACTIONS,
@@ -126,7 +126,7 @@ async def run_series(stage: Stage, repeat: Callable[[str], str], write: Callable
             write(f"\n{result.name}: {result.finding.verdict}\n{text}\n")
     gaps = untested(plan, series.reference, results, SCENARIOS, series.hit_topics)
     if series.reference is not None:
-        gaps += uncompared_topics(plan, series.profile.ignored)
+        gaps += unnamed_topics(plan, series.profile, series.written_topics)
         if series.profile.tracked and not plan.drive:
             gaps += series.table.untested_at_commit(series.profile.tracked)
         gaps += [*untested_at_sinks(plan, series.profile.sinks), *series.table.untested(), *series.gaps]
@@ -146,7 +146,8 @@ class _Series:
         self.controls: Controls | None = None
         self.table = FaultTable()
         self.notes: set[str] = set()
-        #: The topics in which a fault has hit a write.
+        #: The topics that the program has written in the scenarios, and those in which a fault has hit a write.
+        self.written_topics: set[str] = set()
         self.hit_topics: set[str] = set()
         #: What the scenarios that ran have not tested.
         self.gaps: list[str] = []
@@ -280,6 +281,7 @@ class _Series:
                 finding = await (
                     finish_driven(trial, reference) if isinstance(trial, DrivenTrial) else finish(trial, reference)
                 )
+            self.written_topics |= trial.traffic.written
             log = stage.log_tail()
             finding = await controls.allow_for_dead_letters(trial, finding)
             finding = await self._judge_again(trial, controls, finding)
@@ -305,6 +307,9 @@ class _Series:
         if is_accepted:
             place = f" ({aim.place})" if aim and (aim.sinks or aim.write) else ""
             self.gaps += [f"in {name}{place}, {each}" for each in trial.gaps]
+            self.notes |= guessed_dead_letters(stage.plan, reference, trial.dead_letter_topics)
+            if trial.doubt_about_topics:
+                self.gaps.append(f"in {name}, the topics beside the doubled rows: {trial.doubt_about_topics}")
         if is_accepted or finding.verdict is Verdict.UNDECIDED:
             return result, trial
         self.profile.has_lost |= finding.verdict is Verdict.LOST

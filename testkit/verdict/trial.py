@@ -157,6 +157,8 @@ class Trial:
         self.unfired = ""
         #: What this trial has not tested, although its fault has happened.
         self.gaps: list[str] = []
+        #: Why the topics have no verdict, although the check command has given its own.
+        self.doubt_about_topics = ""
         #: Why a pass may be chance, if it may. The scenario is then tried again.
         self.retry_reason = ""
         #: Why a missing record may still exist, if it may.
@@ -164,6 +166,8 @@ class Trial:
         #: What has become of the inputs, and the outputs, once the trial is judged.
         self.inputs_text = ""
         self.outputs: Sequence[Output] = ()
+        #: The topics whose records have replaced missing outputs.
+        self.dead_letter_topics: set[str] = set()
         self.kills_at_commit = False
         self.longest_pause_s = 0.0
         self._producer = producer

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from testkit.verdict.accounting import judge_accepted
+from testkit.verdict.accounting import judge_accepted, topics_in_place_of_outputs
 from testkit.verdict.coverage import untested
 from testkit.verdict.fields import Output
 from testkit.verdict.findings import Finding, Verdict
@@ -57,3 +57,23 @@ def test_a_topic_in_which_a_loss_can_hide_is_named(mails):
     plan = SimpleNamespace(sinks=[1], exactly_once=True, drive="curl", outputs=(), dead_letters={})
     lines = untested(plan, reference_of(mails), [Result("a", Finding(Verdict.RIGHT))], ["a"], ["orders", "mails"])
     assert ["mails" in each for each in lines] == ([False] if mails == "for each id" else [True, False])
+
+
+@pytest.mark.parametrize(("billed", "verdict"), [(range(12), "right"), (range(1, 12), "lost")])
+@pytest.mark.parametrize("has_rows", [False, True])
+def test_the_topics_are_judged_without_the_lines_of_a_check_that_judges_by_itself(has_rows, billed, verdict):
+    def records(topic, numbers):
+        return [Output(topic, None, b"%d" % (7_000_001 + n)) for n in numbers]
+
+    ids, outputs = records("--drive", range(12)), records("bills", range(12)) + records("--check", range(12 * has_rows))
+    reference = Reference(outputs, {}, 12, tracer=Tracer(ids, outputs))
+    assert judge_accepted(reference, ids, records("bills", billed), only_topics=True).verdict == verdict
+
+
+@pytest.mark.parametrize(("first_billed", "topics"), [(0, set()), (1, {"logs"})])
+def test_a_log_is_named_only_if_it_stands_for_a_missing_output(first_billed, topics):
+    ids = [Output("--drive", None, b"%d" % (7_000_001 + n)) for n in range(12)]
+    bills = [each._replace(topic="bills") for each in ids]
+    reference = Reference(bills, {}, 12, tracer=Tracer(ids, bills))
+    outputs = [*bills[first_billed:], Output("logs", None, b"error at 7000001")]
+    assert topics_in_place_of_outputs(reference, ids, outputs) == topics

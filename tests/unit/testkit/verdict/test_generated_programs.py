@@ -324,3 +324,142 @@ def test_an_outbox_is_awaited_behind_a_sink_or_for_the_given_time(monkeypatch, t
     parts = Parts("upsert-and-topic", "after-each", "exits", "one-for-each-key")
     code, report = verdict_of(parts, program=Outbox, check=None, reset=None, scenarios=("writes-refused",), **options)
     assert code == expected, report
+
+
+class MarksBeforeTheBill(Program):
+    async def write(self, write, event):
+        if write == "bills" and self.clients.state.setdefault(event["event"], event) is not event:
+            return
+        await super().write(write, event)
+
+
+class CountsAttempts(Program):
+    async def write(self, write, event):
+        attempt = self.clients.state[write, event["event"]] = self.clients.state.get((write, event["event"]), 0) + 1
+        await super().write(write, event | {"place": attempt})
+
+
+@pytest.mark.parametrize("prints", ["nothing", "rows", "the doubled rows"])
+@pytest.mark.parametrize(
+    ("program", "expected"), [(Program, PASSED), (CountsAttempts, PASSED), (MarksBeforeTheBill, LOST)]
+)
+def test_a_check_that_finds_doubled_rows_hides_no_loss_in_a_topic(monkeypatch, prints, program, expected):
+    async def check(stage, command):
+        rows = stage.api.bills
+        doubled = [f"twice: {row}" for row, times in Counter(rows).items() if times > 1]
+        printed = {"nothing": [], "rows": rows, "the doubled rows": doubled}[prints]
+        return LOST if len(set(rows)) < len(stage.records) else 12 * bool(doubled), "\n".join(printed).encode()
+
+    monkeypatch.setattr(VirtualStage, "run", check)
+    monkeypatch.setitem(OUTPUTS, "append-and-topic", ["POST /bills {event}", "bills"])
+    parts = Parts("append-and-topic", "after-each", "exits", "one-for-each-key")
+    code, report = verdict_of(parts, program=program, scenarios=("writes-refused",))
+    # A line with the id of a missing bill may be a parked record.
+    may_be_parked = expected == LOST and prints == "the doubled rows"
+    assert code == (PASSED if may_be_parked else expected), report
+    assert ("the topics beside the doubled rows:" in report) == (may_be_parked or program is CountsAttempts)
+
+
+@pytest.mark.parametrize(
+    ("topic", "outputs", "line"),
+    [
+        (
+            "mails",
+            ("bills",),
+            "any write to mails under a fault, and any record there -> if none may be lost, add --output mails",
+        ),
+        ("a-repartition", ("bills",), "any write to a-repartition under a fault, as input topics and internal"),
+        ("a-repartition", (), "any write to a-repartition under a fault, as input topics and internal"),
+        ("mails", ("bills", "mails"), None),
+        ("mails", (), None),
+    ],
+)
+def test_a_topic_that_is_written_but_gets_no_fault_is_named(monkeypatch, topic, outputs, line):
+    monkeypatch.setitem(OUTPUTS, "two-topics", ["bills", topic])
+    parts = Parts("two-topics", "after-each", "exits", "one-for-each-key")
+    code, report = verdict_of(parts, outputs=outputs, scenarios=("writes-refused",))
+    assert code == PASSED, report
+    assert f"not tested: {line}" in report if line else "under a fault" not in report
+
+
+@pytest.mark.parametrize("outputs", [(), ("bills",)])
+@pytest.mark.parametrize("named", [{}, {"failed": ""}])
+def test_a_topic_that_is_only_guessed_to_have_dead_letters_is_named(outputs, named):
+    parts = Parts("topic", "after-each", "dead-letter", "one-for-each-key")
+    code, report = verdict_of(parts, outputs=outputs, dead_letters=named, scenarios=("writes-refused",))
+    assert code == PASSED, report
+    assert ("warning: outputs are missing, and records in failed were taken for their" in report) == (not named)
+    assert ("not tested: any write to failed under a fault -> if it has dead letters," in report) == (not named)
+
+
+def test_a_log_that_excuses_no_loss_gets_no_warning():
+    class Logs(Program):
+        async def write(self, write, event):
+            try:
+                await super().write(write, event)
+            except OSError:
+                await self.clients.send("logs", None, f"retrying {event['event']}".encode())
+                raise
+
+    parts = Parts("topic", "after-each", "retries", "one-for-each-key")
+    code, report = verdict_of(parts, program=Logs, scenarios=("writes-refused",))
+    assert code == PASSED, report
+    assert "warning" not in report
+
+
+def pausing_in(run_number, seconds):
+    """Return a program that pauses once, before its first work in this run. The first two runs are the reference."""
+    states = []
+
+    class Pauses(Program):
+        async def work(self, event, offsets):
+            if not any(each is self.clients.state for each in states):
+                states.append(self.clients.state)
+                await asyncio.sleep(seconds * (len(states) == run_number))
+            await super().work(event, offsets)
+
+    return Pauses
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        "upsert after-each gives-up three-keys",
+        "append-and-upsert after-each ignores-last by-stage",
+        "append-and-upsert after-batch ignores-last one-key",
+        "append-and-upsert between-writes retries by-stage",
+        "one-topic-twice after-each ignores-last rare-key-first",
+        "upsert after-each retries three-keys",
+    ],
+)
+def test_one_pause_in_any_run_changes_no_verdict(words):
+    parts = Parts(*words.split())
+    scenario = "writes-held" if parts.commit == "between-writes" else "writes-refused"
+    for run_number in range(3, 11):
+        code, report = verdict_of(parts, program=pausing_in(run_number, 12), scenarios=(scenario,))
+        assert code == (LOST if parts.wrong_count else PASSED), f"run {run_number}\n{report}"
+
+
+def test_a_control_run_that_a_long_pause_has_left_unfinished_is_repeated():
+    parts = Parts("upsert", "after-each", "gives-up", "three-keys")
+    code, report = verdict_of(parts, program=pausing_in(3, 1000), scenarios=("writes-refused",))
+    assert code == LOST, report
+
+
+class CommitsEveryEighth(Program):
+    count = 0
+
+    async def commit(self, moment, offsets):
+        if moment == "after-each":
+            self.count += 1
+            self.done = getattr(self, "done", {}) | offsets
+            if self.count % 8 == 0:
+                await super().commit(moment, self.done)
+
+
+@pytest.mark.parametrize("output", ["topic", "upsert"])
+def test_a_program_that_commits_only_full_batches_is_not_taken_to_pause(output):
+    parts = Parts(output, "after-each", "retries", "three-keys")
+    code, report = verdict_of(parts, program=CommitsEveryEighth, scenarios=("writes-refused",))
+    assert code == PASSED, report
+    assert ("as the program has left two control runs unfinished" in report) == (output == "upsert")
