@@ -29,6 +29,8 @@ class Controls:
         self.reference = reference
         self._stage = stage
         self.profile = profile
+        #: Whether a control run and its repetition have both ended with uncommitted input.
+        self.has_unfinished_runs = False
         self._found: list[TrackedInput] = []
         self._tried: list[TrackedInput] = []
 
@@ -125,21 +127,37 @@ class Controls:
     async def _run_without(
         self, records: Sequence[ConsumerRecord], absent: Collection[int]
     ) -> tuple[Finding, list[Output]]:
+        """Repeat a run in which a pause of the program may have caused the difference, and not the absent inputs."""
+        finding, outputs, is_finished = await self._run_once_without(records, absent)
+        if is_finished or self.has_unfinished_runs or self._passes(finding):
+            return finding, outputs
+        sources = [self.reference.tracer.sources(each) for each in finding.records]
+        is_explained = [*records] == self._stage.records and all(each and each <= {*absent} for each in sources)
+        if not (finding.verdict is Verdict.LOST and sources and is_explained):
+            finding, outputs, is_finished = await self._run_once_without(records, absent)
+            self.has_unfinished_runs = not is_finished
+        return finding, outputs
+
+    async def _run_once_without(
+        self, records: Sequence[ConsumerRecord], absent: Collection[int]
+    ) -> tuple[Finding, list[Output], bool]:
+        """Return the finding, the outputs, and whether the program has committed all of its input."""
+        is_finished = False
         async with new_trial(self._stage, self.profile) as trial:
             outcome = Outcome(trial)
             trial.unfed = [each for position, each in enumerate(records) if position not in absent]
             await trial.start()
             await trial.feed()
             try:
-                await outcome.run_to_the_end()
+                is_finished = await outcome.run_to_the_end()
                 # A check command may read the input topic, which still has a record that a program has lost.
                 trial.unfed = [records[position] for position in sorted(absent)]
                 await trial.feed()
                 await outcome.collect()
             except Undecided as error:
                 # The program or the check command fails without this input, so its loss would be no pass either.
-                return Finding(Verdict.UNDECIDED, str(error)), []
-            return outcome.finding(self.reference), outcome.outputs
+                return Finding(Verdict.UNDECIDED, str(error)), [], is_finished
+            return outcome.finding(self.reference), outcome.outputs, is_finished
 
     async def _run_with(self, proposal: TrackedInput, without: Sequence[Output]) -> tuple[Write, ...] | None:
         """Return the writes of the input, or None if its absence is not what the judge has noticed in `without`."""

@@ -170,6 +170,7 @@ async def hit_one_write(action: Action, trial: Trial) -> None:
         if not await trial.until(lambda: fault.fired, trial.work_s, restarts=True) and trial.profile.needs_stop:
             trial.signal(signal.SIGTERM)
             await trial.until(lambda: fault.fired, trial.timeout_s / 2)
+        await trial.outlast_a_pause(lambda: fault.fired)
         trial.has_hit_tracked_input = bool(fault.fired)
     if not fault.fired:
         await feed_until_fired(trial, lambda: fault.fired or (trial.is_done_with_input and not trial.unfed), "write")
@@ -206,7 +207,9 @@ async def hit_the_commit(trial: Trial) -> None:
     error = _COMMIT_REFUSAL if action == "refuse" else ""
     fault = trial.add_fault(action, api, count=int(action != "hold"), error=error)
     await trial.feed(0)
-    trial.has_hit_tracked_input = await trial.until(lambda: fault.fired, trial.work_s, restarts=True)
+    await trial.until(lambda: fault.fired, trial.work_s, restarts=True)
+    await trial.outlast_a_pause(lambda: fault.fired)
+    trial.has_hit_tracked_input = bool(fault.fired)
     await (crash(trial) if action == "hold" else trial.until(lambda: False, REACTION_S))
     trial.end_faults()
 

@@ -169,12 +169,13 @@ class Outcome:
             await asyncio.sleep(_LOOK_S)
         raise Undecided("the program does not finish its input -> use fewer records, or raise --timeout")
 
-    async def run_to_the_end(self) -> None:
-        """Let a program without faults finish its input, and stop it."""
+    async def run_to_the_end(self) -> bool:
+        """Let a program without faults finish its input, and stop it. Return whether it has committed all."""
         profile = self._profile
         await self.run(profile.pause_s + (QUIET_S if profile.needs_stop else _USUAL_PAUSE_S))
         await self.linger(lambda: 2 * profile.linger_s + _LOOK_S)
         await self._trial.stop()
+        return await self.is_committed()
 
     async def linger(self, quiet_s: Callable[[], float]) -> float:
         """Wait until the output has not grown for `quiet_s()`, as work may follow a commit. Return the longest gap."""

@@ -129,6 +129,11 @@ async def run_series(stage: Stage, repeat: Callable[[str], str], write: Callable
         gaps += unnamed_topics(plan, series.profile, series.written_topics)
         if series.profile.tracked and not plan.drive:
             gaps += series.table.untested_at_commit(series.profile.tracked)
+        if series.controls and series.controls.has_unfinished_runs:
+            gaps.append(
+                "whether a loss of the tracked input would be noticed, as the program has left two control runs "
+                "unfinished -> let it commit its last records"
+            )
         gaps += [*untested_at_sinks(plan, series.profile.sinks), *series.table.untested(), *series.gaps]
     lines = [
         *(f"warning: {note}" for note in sorted(series.notes)),

@@ -42,6 +42,8 @@ REACTION_S: Final = 0.3
 PATIENCE_S: Final = 2.0
 #: The time between automatic commits in most libraries.
 COMMIT_INTERVAL_S: Final = 5.0
+#: The share of --timeout for which a program may pause, before it is taken to wait for more input.
+_PAUSE_SHARE: Final = 1 / 4
 
 TrialT = TypeVar("TrialT", bound="Trial")
 
@@ -105,6 +107,8 @@ class Profile:
     linger_s: float = 0.0
     #: It does not commit its last records soon, so it is stopped instead of awaited.
     needs_stop: bool = False
+    #: It has left an input unfinished for longer than a pause, so it seems to work or commit only in full batches.
+    waits_for_more_input: bool = False
     #: An earlier scenario has shown a loss, which waiting did not repair.
     has_lost: bool = False
     #: The sinks that it uses for its work, by their variables.
@@ -337,6 +341,14 @@ class Trial:
             await asyncio.sleep(POLL_S)
         return True
 
+    async def outlast_a_pause(self, has_happened: Callable[[], object] = lambda: False) -> None:
+        """Give a silent program more time for its input. A wait in vain is not repeated in later trials."""
+        profile = self.profile
+        if not (profile.needs_stop or profile.waits_for_more_input):
+            profile.waits_for_more_input = not await self.until(
+                lambda: has_happened() or self.is_done_with_input, self.timeout_s * _PAUSE_SHARE, restarts=True
+            )
+
     # The program.
 
     async def keep_running(self) -> None:
@@ -472,6 +484,7 @@ class Trial:
     async def await_work(self) -> None:
         """Let the program write and commit what was fed, as far as it does so without further input."""
         await self.until(lambda: self.is_done_with_input or self.idle_s > self.work_s, self.timeout_s, restarts=True)
+        await self.outlast_a_pause()
         if self.profile.needs_stop and not self.is_done_with_input:
             await self.stop()
         await self.until(lambda: False, 2 * self.profile.linger_s + 5 * POLL_S)
