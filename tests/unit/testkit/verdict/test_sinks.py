@@ -103,7 +103,7 @@ def test_different_writes_to_one_place_fail_alone(requests):
 
 def test_reads_beside_writes_get_no_errors_and_are_named():
     use = use_of(sql("insert into log", "select store_bill(1)"))
-    (line,) = untested_at_sinks(SimpleNamespace(sinks=[use]), {"URL": use})
+    (line,) = untested_at_sinks(SimpleNamespace(check="rows", sinks=[use]), {"URL": use})
     assert line.startswith("error responses to the reads at URL")
 
 
