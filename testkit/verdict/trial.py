@@ -342,11 +342,11 @@ class Trial:
         return True
 
     async def outlast_a_pause(self, has_happened: Callable[[], object] = lambda: False) -> None:
-        """Give a silent program more time for its input. A wait in vain is not repeated in later trials."""
+        """Give a silent program more time for its input, until it exits. A wait in vain is not repeated."""
         profile = self.profile
         if not (profile.needs_stop or profile.waits_for_more_input):
             profile.waits_for_more_input = not await self.until(
-                lambda: has_happened() or self.is_done_with_input, self.timeout_s * _PAUSE_SHARE, restarts=True
+                lambda: has_happened() or self.is_done_with_input, self.timeout_s * _PAUSE_SHARE
             )
 
     # The program.

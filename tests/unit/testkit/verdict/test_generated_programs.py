@@ -463,3 +463,21 @@ def test_a_program_that_commits_only_full_batches_is_not_taken_to_pause(output):
     code, report = verdict_of(parts, program=CommitsEveryEighth, scenarios=("writes-refused",))
     assert code == PASSED, report
     assert ("as the program has left two control runs unfinished" in report) == (output == "upsert")
+
+
+@pytest.mark.parametrize(("idle_s", "timeout_ms"), [(2.5, 60_000), (10, 300_000)])
+def test_a_program_that_exits_while_it_waits_for_a_full_batch_is_not_taken_to_pause(idle_s, timeout_ms):
+    class ExitsWhenIdle(Program):
+        async def run(self):
+            waiting = []
+            with suppress(TimeoutError):
+                while True:
+                    async with asyncio.timeout(idle_s):
+                        while len(waiting) < 4:
+                            waiting += await self.clients.poll()
+                    await self.handle_batch(waiting[:4])
+                    del waiting[:4]
+
+    parts = Parts("upsert-and-topic", "after-batch", "retries", "one-for-each-key")
+    code, report = verdict_of(parts, program=ExitsWhenIdle, scenarios=("writes-refused",), timeout_ms=timeout_ms)
+    assert code == PASSED, report
