@@ -29,8 +29,8 @@ PRODUCER_ID: Final = 2**40
 _BATCH_BYTES_MAX: Final = 8 * 2**20
 _REQUEST_TIMEOUT_MS: Final = 2_000
 _FEW_REPLICAS: Final = (
-    "%s was created with min.insync.replicas=1, because the cluster has only %d of three brokers; a lost disk can lose "
-    "schemas -> when the cluster has three brokers, give the topic three replicas and min.insync.replicas=2"
+    "%s was created with min.insync.replicas=1, because the cluster has fewer than three brokers; a lost disk can "
+    "lose schemas -> when the cluster has three brokers, give the topic three replicas and min.insync.replicas=2"
 )
 
 
@@ -131,7 +131,7 @@ class Topic:
                 return
             raise
         if replicas < 3:
-            log.warning(_FEW_REPLICAS, self.name, replicas)
+            log.warning(_FEW_REPLICAS, self.name)
 
     async def check_compacted(self) -> None:
         """Raise RegistryError if retention would delete schemas. Configs that cannot be read count as right."""
