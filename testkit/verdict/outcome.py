@@ -106,7 +106,7 @@ class Outcome:
         if verdict is Verdict.DOUBLED and not (found := judge_topics(topics)).is_whole:
             if judge(self.outputs).is_whole:
                 self._trial.doubt_about_topics = (
-                    f"{found.reason}, unless the lines of --check are dead letters -> let --check print no messages"
+                    f"{found.reason}, unless the lines of --check are dead letters -> let it print only stored records"
                 )
             elif found.verdict is Verdict.LOST:
                 return found
