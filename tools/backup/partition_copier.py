@@ -149,6 +149,10 @@ class PartitionCopier:
         ):
             if header.next_offset > end.offset or header.leader_epoch > end.leader_epoch >= 0:
                 raise _LogChanged
+            if header.next_offset <= self.copy.end_offset:
+                # The copy ends in a gap, in which a new leader still has records. Their tombstones may be gone soon.
+                self.outdated = "its leader changed"
+                raise _LogChanged
             if has_gap:
                 self._on_gap(began_at, header.next_offset, leader)
             self._position, self._epoch = header.next_offset, header.leader_epoch
@@ -170,10 +174,9 @@ class PartitionCopier:
                 # The gap may have held a tombstone or a marker for the records of an earlier run. The age of that run
                 # cannot rule this out, because the topic's config may have been another meanwhile.
                 raise _LogChanged
-        # A gap below the previous cut counts too: a new leader may have supplied records that the old one had removed.
-        if not self._is_empty and not self.copy.first_size_bytes:
-            self._check_leader(leader)
-            self._doubted_end_offset, self._gap_after_ms = fetch_offset, self._clock.wall_ms() - self._began_ms
+            if not self._is_empty:
+                self._check_leader(leader)
+                self._doubted_end_offset, self._gap_after_ms = fetch_offset, self._clock.wall_ms() - self._began_ms
 
     def _check_leader(self, leader: ServingLeader) -> None:
         """Each replica compacts by itself. One may have removed a tombstone while another still has the key's value."""

@@ -306,6 +306,25 @@ def test_no_tombstone_is_missed_among_offsets_that_were_a_gap_at_the_previous_cu
     assert source.restored().visible() == source.visible()
 
 
+def test_no_tombstone_is_missed_among_offsets_that_were_a_gap_in_the_previous_run(tmp_path):
+    async def fetch_from_compacted_log(*arguments):
+        source.set_log(other, new)
+        response = await Rig.fetch_with_leader(source, *arguments)
+        source.set_log(other, value, tombstone)
+        return response
+
+    other, value, tombstone, new = map(batch_at, range(4), ("other", "k=1" * 20, "k=", "x=1"))
+    source = Rig(tmp_path, other, value, tombstone)
+    source.config = {"cleanup.policy": "compact", "delete.retention.ms": "86400000"}
+    source.fetch_with_leader = fetch_from_compacted_log
+    source.back_up()
+    del source.fetch_with_leader
+    states = [[other, value, tombstone], [other, new]]
+    source.before_fetch = lambda: states and source.set_log(*states.pop(0))
+    source.back_up()
+    assert source.restored().visible() == source.visible()
+
+
 def test_a_slow_copy_of_a_compacted_log_succeeds_while_retention_deletes_its_start(tmp_path):
     async def fetch_and_delete(key, topic_id, offset, epoch):
         if offset > 28:
