@@ -11,9 +11,10 @@ from contextlib import suppress
 import pytest
 
 from testkit.verdict.stage import Stage
+from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.levels import ALL, LEVEL_VARIABLE
 from tests.unit.testkit.verdict.programs import OUTPUTS, Parts, Program, all_programs, events_in
-from tests.unit.testkit.verdict.virtual_stage import VirtualStage, verdict_of
+from tests.unit.testkit.verdict.virtual_stage import VirtualClients, VirtualStage, verdict_of
 
 pytestmark = pytest.mark.long
 PASSED, LOST, UNDECIDED = 0, 11, 13
@@ -358,6 +359,42 @@ def test_a_check_that_finds_doubled_rows_hides_no_loss_in_a_topic(monkeypatch, p
     may_be_parked = expected == LOST and prints == "the doubled rows"
     assert code == (PASSED if may_be_parked else expected), report
     assert ("the topics beside the doubled rows:" in report) == (may_be_parked or program is CountsAttempts)
+
+
+class ParksInItsDatabase(Program):
+    async def work(self, event, *arguments):
+        for _ in range(2):
+            with suppress(OSError):
+                await super().work(event, *arguments)
+                return
+        await self.clients.call("PUT", f"/markers/{event['event']}", "parked")
+
+
+def verdict_of_parking(monkeypatch, *, prints_rows):
+    async def check(stage, command):
+        rows, parked = stage.api.bills, list(stage.api.markers)
+        code = LOST if len({*rows, *parked}) < len(stage.records) else 12 * (len(set(rows)) < len(rows))
+        return code, "\n".join([*rows * prints_rows, *(f"parked {each}" for each in parked)]).encode()
+
+    async def call_without_faults(clients, method, path, body=""):
+        return clients.stage.api.handle(method, path, body)
+
+    monkeypatch.setattr(VirtualStage, "run", check)
+    monkeypatch.setattr(VirtualClients, "call", call_without_faults)
+    monkeypatch.setitem(OUTPUTS, "append-and-topic", ["POST /bills {event}", "bills"])
+    parts = Parts("append-and-topic", "after-each", "exits", "one-for-each-key")
+    return verdict_of(parts, program=ParksInItsDatabase, scenarios=("writes-refused",), sinks=())
+
+
+def test_a_parked_input_is_no_loss_if_the_check_prints_only_parked_records(monkeypatch):
+    code, report = verdict_of_parking(monkeypatch, prints_rows=False)
+    assert code == PASSED, report
+
+
+@known_fault
+def test_a_parked_input_that_also_has_its_usual_row_is_no_loss(monkeypatch):
+    code, _ = verdict_of_parking(monkeypatch, prints_rows=True)
+    assert code == PASSED, KNOWN_FAULT
 
 
 @pytest.mark.parametrize(
