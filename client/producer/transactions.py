@@ -160,6 +160,10 @@ class Transactions:
         self._added: set[TopicPartition] = set()
         self._to_add: set[TopicPartition] = set()
         self._offsets: deque[OffsetsToSend] = deque()
+        #: Whether a group's coordinator has accepted an offset of this transaction.
+        self._has_offsets = False
+        #: A deleted topic whose offsets were left out of this transaction, or empty.
+        self._deleted_topic = ""
         self._in_flight: TransactionRequest | None = None
         #: A protocol version 1 request that got no response and may have started the transaction.
         self._unconfirmed_add: TransactionRequest | None = None
@@ -335,6 +339,11 @@ class Transactions:
             return self._commit_offsets(first) if implicit or first.is_group_added else self._add_group(first)
         if not is_drained or (self.phase is Phase.COMMITTING and not can_commit) or self.phase is Phase.OPEN:
             return None
+        if can_commit and self._deleted_topic and not (self._added or self._has_offsets):
+            # The coordinator may know nothing of this empty transaction, and would then refuse its commit as fatal.
+            detail = "the topic that was read is deleted"
+            self._mark_abortable(failure(ErrorCode.UNKNOWN_TOPIC_ID, self._deleted_topic, detail))
+            return None
         if self._is_unknown_producer:
             self._finish()
         elif not self._has_started and self._unconfirmed_add is not None:
@@ -504,6 +513,7 @@ class Transactions:
             for topic in response.topics
             for entry in topic.partitions
         }
+        self._has_offsets = self._has_offsets or ErrorCode.NONE in codes.values()
         self._remove_offsets([partition for partition, code in codes.items() if code == ErrorCode.NONE])
         sent = {(topic.name, entry.partition_index) for topic in request.topics for entry in topic.partitions}
         if sent - codes.keys() and not any(codes.values()):
@@ -512,18 +522,14 @@ class Transactions:
             )
 
     def on_topics_deleted(self, topic_ids: Collection[Uuid]) -> None:
-        """Leave out the offsets in these topics. If there are no others, the transaction can only be aborted."""
+        """Leave out the offsets in these topics. A transaction that has nothing else cannot be committed."""
         if not self._offsets:
             return
         pending = self._offsets[0]
         deleted = [partition for partition, topic_id in pending.topic_ids.items() if topic_id in topic_ids]
-        if len(deleted) < len(pending.topic_ids):
+        if deleted:
+            self._deleted_topic = deleted[0].topic
             self._remove_offsets(deleted)
-        else:
-            # The coordinator may know nothing of this transaction, and would then refuse its commit as fatal.
-            self._mark_abortable(
-                failure(ErrorCode.UNKNOWN_TOPIC_ID, deleted[0].topic, "the topic that was read is deleted")
-            )
 
     def _remove_offsets(self, partitions: Collection[TopicPartition]) -> None:
         pending = self._offsets[0]
@@ -544,6 +550,7 @@ class Transactions:
         self._needs_init = self._needs_new_epoch
         self._is_unknown_producer = self._has_started = self._end_was_sent = self._end_outcome_unknown = False
         self._unconfirmed_add = None
+        self._has_offsets, self._deleted_topic = False, ""
         self._added.clear()
         self._to_add.clear()
         self._offsets.clear()

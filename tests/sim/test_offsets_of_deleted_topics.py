@@ -1,4 +1,4 @@
-"""A transaction commits no offset of a deleted topic for the new topic of that name."""
+"""A transaction commits no offset of a deleted topic for the new topic of that name, and keeps its records."""
 
 from contextlib import nullcontext
 
@@ -9,10 +9,12 @@ from tests.sim.applications.site import Site
 
 
 @pytest.mark.parametrize("has_other_topics", [False, True])
-def test_send_offsets_skips_nothing_in_a_topic_that_was_created_again(has_other_topics):
+@pytest.mark.parametrize("sends", ["", "before", "after"])
+def test_send_offsets_skips_nothing_in_a_topic_that_was_created_again(has_other_topics, sends):
     async def story(site):
         site.start_cluster(1)
         recreated, kept, unread = [(await site.create(name, 1))[0] for name in ("recreated", "kept", "unread")]
+        outputs = await site.create("out", 1)
         async with site.client(Producer) as source:
             for name in ("recreated", "kept"):
                 await source.send(name, b"old")
@@ -27,9 +29,14 @@ def test_send_offsets_skips_nothing_in_a_topic_that_was_created_again(has_other_
             await site.delete("recreated")
             await site.create("recreated", 1)
             others = {kept: 1, unread: 0} if has_other_topics else {}
-            with nullcontext() if others else pytest.raises(AbortableError, match="is deleted"):
+            with nullcontext() if others or sends else pytest.raises(AbortableError, match="is deleted"):
                 async with producer.transaction():
+                    if sends == "before":
+                        await producer.send("out", b"copy")
                     await producer.send_offsets({recreated: 1} | others, identity)
+                    if sends == "after":
+                        await producer.send("out", b"copy")
+            assert [each.value for each in await site.stored(outputs)] == [b"copy"] * bool(sends)
             found = await consumer.committed(consumer.assignment)
             assert {each: at.offset for each, at in found.items() if at} == others
 

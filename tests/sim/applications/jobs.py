@@ -74,8 +74,10 @@ class Job:
             await (step := self.rng.choice(steps))()
         if self.site.chance(0.3):
             await self.catch_the_error_of_a_child()
-        # `close` would leave out the records of a task that has failed.
-        if step in cut_short or not self.is_automatic:
+        # `close` and `commit()` would leave out the records of a task that was interrupted, or seems so.
+        if step in cut_short or asyncio.current_task().cancelling():
+            await self.consumer.commit(self.consumer.consumed())
+        elif not self.is_automatic:
             await self.consumer.commit(self.consumer.consumed() if self.site.chance(0.5) else None)
 
     # Ends.
@@ -88,6 +90,9 @@ class Job:
         with suppress(SystemExit):
             try:
                 await self.work()
+                if self.iterates:
+                    # The exit may also precede the work on the current record.
+                    await self.consumer.commit()
                 sys.exit(self.rng.choice((0, None)))
             finally:
                 await self.consumer.close()

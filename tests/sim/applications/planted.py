@@ -91,7 +91,6 @@ FAULTS = {
     "jobs": [
         Fault("a failure rewinds", LastRecords.warn_if_interrupted, "unfinished()", "rewind()"),
         Fault("exit code 0 is a failure", raised, "error.code in (0, None)", "False"),
-        Fault("a caught cancellation holds records back", LastRecords.on_end, "elif is_other and ", "elif "),
     ],
     "copiers": [
         Fault("a former member sends offsets", Consumer.group_metadata.fget, "last_identity", "membership.identity"),

@@ -1,6 +1,7 @@
 """What is committed when work is cut short, and which warning the program gets."""
 
 import asyncio
+import pickle
 import signal
 import sys
 from contextlib import nullcontext, suppress
@@ -17,13 +18,20 @@ from tests.unit.client.consumer.test_group_consumer import A, B, run, settings
 LEFT_OUT, INCLUDED, GOES_ON = "are not committed", "are committed, although", "call rewind() before the next poll"
 
 
+@pytest.fixture(autouse=True)
+def _restored_handler():
+    former = signal.getsignal(signal.SIGUSR1)
+    yield
+    signal.signal(signal.SIGUSR1, former)
+
+
 def committed(fake):
     group = fake.groups.groups.get("billing")
     return group.committed[A][0] if group and A in group.committed else None
 
 
 async def read(consumer):
-    assert len(await consumer.poll(10_000)) == 3
+    assert [record.offset for record in await consumer.poll(10_000)] == [0, 1, 2]
 
 
 async def fail(consumer):
@@ -33,6 +41,11 @@ async def fail(consumer):
 
 async def exit_normally(consumer):
     await read(consumer)
+    sys.exit(0)
+
+
+async def exit_before_the_loop(consumer):
+    assert await consumer.poll(10_000)
     sys.exit(0)
 
 
@@ -48,19 +61,31 @@ async def exit_in_a_handler(consumer):
         sys.exit(0)
 
 
-async def exit_with_a_signal_handler(handler, consumer, *, is_signalled=True):
-    former = signal.signal(signal.SIGUSR1, handler)
-    try:
-        await read(consumer)
-        if is_signalled:
-            signal.raise_signal(signal.SIGUSR1)
-        handler(None, None)
-    finally:
-        signal.signal(signal.SIGUSR1, former)
+async def exit_with_a_signal_handler(handler, consumer):
+    signal.signal(signal.SIGUSR1, handler)
+    await read(consumer)
+    signal.raise_signal(signal.SIGUSR1)
 
 
 def shut_down(_number, _frame):
     sys.exit(0)
+
+
+def shut_down_without_arguments(number, frame):
+    signal.signal(number, signal.SIG_IGN)
+    del number, frame
+    sys.exit(0)
+
+
+def shut_down_without_frame(_number, frame):
+    frame = None
+    sys.exit(frame)
+
+
+class Service:
+    def __call__(self, *arguments):
+        del arguments
+        sys.exit(0)
 
 
 async def commit_and_exit(consumer):
@@ -85,6 +110,11 @@ async def poll_after_a_failed_task(consumer):
 async def commit_after_a_failed_task(consumer):
     await fail_in_a_task(consumer)
     await consumer.commit()
+
+
+async def commit_all_after_a_failed_task(consumer):
+    await fail_in_a_task(consumer)
+    await consumer.commit(consumer.consumed())
 
 
 async def rewind_after_a_failed_task(consumer):
@@ -118,6 +148,18 @@ async def overtake_and_cancel_a_task(consumer):
     await task
 
 
+async def overtake_a_task_and_commit(consumer):
+    await start_slow_task(consumer)
+    await consumer.poll()
+    await consumer.commit()
+
+
+async def overtake_a_task_and_commit_all(consumer):
+    await start_slow_task(consumer)
+    await consumer.poll()
+    await consumer.commit(consumer.consumed())
+
+
 async def get_records_from_a_task(consumer):
     async def take():
         return await consumer.poll(10_000)
@@ -138,25 +180,35 @@ async def commit_a_part_and_fail(consumer):
         (read, 3, []),
         (fail, 0, [LEFT_OUT]),
         (exit_normally, 3, [INCLUDED]),
+        (exit_before_the_loop, 0, [LEFT_OUT]),
         (exit_with_an_error, 0, [LEFT_OUT]),
         (exit_in_a_handler, 0, [LEFT_OUT]),
         (partial(exit_with_a_signal_handler, shut_down), 0, [LEFT_OUT]),
         (partial(exit_with_a_signal_handler, lambda *_: sys.exit()), 0, [LEFT_OUT]),
-        (partial(exit_with_a_signal_handler, shut_down, is_signalled=False), 3, [INCLUDED]),
+        (partial(exit_with_a_signal_handler, shut_down_without_arguments), 0, [LEFT_OUT]),
+        (partial(exit_with_a_signal_handler, partial(shut_down_without_arguments)), 0, [LEFT_OUT]),
+        (partial(exit_with_a_signal_handler, shut_down_without_frame), 0, [LEFT_OUT]),
+        (partial(exit_with_a_signal_handler, Service()), 0, [LEFT_OUT]),
         (commit_and_exit, 3, []),
         (read_in_a_task, 3, []),
         (fail_in_a_task, 0, [LEFT_OUT]),
         (poll_after_a_failed_task, 3, [GOES_ON]),
-        (commit_after_a_failed_task, 3, [GOES_ON]),
+        (commit_after_a_failed_task, 0, ["commit() leaves out", LEFT_OUT]),
+        (commit_all_after_a_failed_task, 3, [GOES_ON]),
         (rewind_after_a_failed_task, 3, []),
         (start_slow_task, 0, [LEFT_OUT]),
         (cancel_a_task, 0, [LEFT_OUT]),
-        (overtake_and_cancel_a_task, 3, ["while another may still work", GOES_ON]),
+        (overtake_and_cancel_a_task, 0, []),
+        (overtake_a_task_and_commit, 0, []),
+        (overtake_a_task_and_commit_all, 3, ["another task may still be processing"]),
         (get_records_from_a_task, 3, [INCLUDED]),
         (commit_a_part_and_fail, 2, [LEFT_OUT]),
     ],
 )
 def test_a_program_commits_and_is_warned_as_the_manual_says(caplog, program, offset, warnings, has_block):
+    if has_block and program is exit_normally:
+        offset, warnings = 0, [LEFT_OUT]
+
     async def scenario(fake):
         consumer = Consumer(settings(fake))
         consumer.assign([A])
@@ -172,6 +224,33 @@ def test_a_program_commits_and_is_warned_as_the_manual_says(caplog, program, off
     run(scenario)
     lines = [each.message for each in caplog.records if each.name == "blumfeld.client"]
     assert all(part in line for part, line in zip(warnings, lines, strict=True))
+
+
+def test_an_exit_between_the_partitions_of_getmany_commits_none_of_them():
+    async def scenario(fake):
+        consumer = Consumer(settings(fake))
+        consumer.assign([A, B])
+        while None in map(consumer.high_watermark, (A, B)):  # noqa: ASYNC110
+            await asyncio.sleep(0.001)
+        with suppress(SystemExit):
+            try:
+                assert len(list((await consumer.getmany())[A])) == 3
+                sys.exit(0)
+            finally:
+                await consumer.close()
+        assert fake.groups.groups["billing"].committed[B][0] == 0
+
+    run(scenario)
+
+
+def test_the_list_of_a_poll_is_pickled_as_a_plain_list():
+    async def scenario(fake):
+        async with Consumer(settings(fake)) as consumer:
+            consumer.assign([A])
+            copy = pickle.loads(pickle.dumps(records := await consumer.poll(10_000)))
+            assert (type(copy), copy) == (list, records)
+
+    run(scenario)
 
 
 def test_a_worker_that_has_ended_after_stop_is_committed_during_an_exception():
@@ -320,5 +399,31 @@ def test_the_marks_of_a_listener_are_committed_before_its_partitions_are_revoked
                 while collected:
                     await consumer.poll(10)
         assert committed(fake) == 3
+
+    run(scenario)
+
+
+@pytest.mark.parametrize(("stores", "offset"), [("the records", 3), ("consumed()", 0)])
+@pytest.mark.parametrize("end", ["block", "close", "unsubscribe"])
+def test_the_offsets_that_a_listener_stores_after_an_exception_are_committed(end, stores, offset):
+    async def scenario(fake):
+        class Listener(RebalanceListener):
+            def on_partitions_revoked(self, partitions):
+                for record in collected:
+                    consumer.store_offsets(record if stores == "the records" else consumer.consumed())
+
+        consumer, collected = Consumer(settings(fake, enable_auto_offset_store=False)), []
+        consumer.subscribe("orders", Listener())
+        with suppress(LookupError):
+            async with consumer if end == "block" else nullcontext():
+                try:
+                    while A not in [each[:2] for each in collected]:
+                        collected += await consumer.poll(10_000)
+                    raise LookupError
+                finally:
+                    if end != "block":
+                        await getattr(consumer, end)()
+        await consumer.close()
+        assert committed(fake) == offset
 
     run(scenario)

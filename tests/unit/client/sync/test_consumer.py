@@ -318,7 +318,8 @@ def test_the_thread_of_a_pool_that_only_polls_holds_no_record_back(fake, method,
     async def main():
         with suppress(LookupError), closing(sync.Consumer(settings(fake))) as consumer:
             consumer.assign([ORDERS])
-            assert await asyncio.to_thread(getattr(consumer, method), 10_000)
+            polled = await asyncio.to_thread(getattr(consumer, method), 10_000)
+            assert [record.offset for record in (polled if method == "poll" else polled[ORDERS])] == [0]
             if fails:
                 consumer.stop()
                 raise LookupError
