@@ -14,32 +14,51 @@ class StopSignals:
     """Calls `stop` at the first of some signals. A second one has its former effect, such as ending the process."""
 
     def __init__(self, stop: Callable[[], None]) -> None:
-        self._stop = stop
-        self._former_handlers: dict[int, Any] = {}
-        self._process_id = 0
+        self.stop = stop
+        self._handlers: list[_Handler] = []
 
     def install(self, signals: Sequence[int]) -> None:
         """Raises ValueError outside the main thread."""
         for number in signals:
             _check_signal(number)
-        self._process_id = os.getpid()
         for number in signals:
-            self._former_handlers.setdefault(number, signal.signal(number, self._on_signal))
+            current = signal.getsignal(number)
+            handler = current if isinstance(current, _Handler) else _Handler(number, current)
+            handler.clients[self] = os.getpid()
+            self._handlers.append(handler)
+            signal.signal(number, handler)
 
     def restore(self) -> None:
-        """Put the former handlers back. Only the main thread can; in other threads this does nothing."""
-        while self._former_handlers and threading.current_thread() is threading.main_thread():
-            number, former = self._former_handlers.popitem()
-            if signal.getsignal(number) == self._on_signal:
-                signal.signal(number, signal.SIG_DFL if former is None else former)
+        """Put back the former handlers that no other client needs. Outside the main thread, the next signal does so."""
+        for handler in self._handlers:
+            handler.clients.pop(self, None)
+            if not handler.clients and threading.current_thread() is threading.main_thread():
+                handler.uninstall()
 
-    def _on_signal(self, number: int, _frame: FrameType | None) -> None:
-        self.restore()
-        if os.getpid() == self._process_id:
-            self._stop()
-        else:
-            # A job has forked this process, which inherits the handler but is not the worker.
-            signal.raise_signal(number)
+
+class _Handler:
+    """All clients that stop at a signal share its handler."""
+
+    def __init__(self, number: int, former: Any) -> None:
+        self._number = number
+        self._former = signal.SIG_DFL if former is None else former
+        #: With the process of each. A forked child inherits the handler, but is not the worker.
+        self.clients: dict[StopSignals, int] = {}
+
+    def uninstall(self) -> bool:
+        """Return False if the program has replaced this handler."""
+        current: object = signal.getsignal(self._number)
+        if current is self:
+            signal.signal(self._number, self._former)
+        return current is self
+
+    def __call__(self, _number: int, _frame: FrameType | None) -> None:
+        own = [client for client, process_id in self.clients.copy().items() if process_id == os.getpid()]
+        if self.uninstall() and not own:
+            signal.raise_signal(self._number)
+        for client in own:
+            client.restore()
+            client.stop()
 
 
 def _check_signal(number: object) -> None:
