@@ -7,6 +7,7 @@ Source: KIP-302 and KIP-899 (bootstrap again when every known broker is gone), K
 """
 
 import asyncio
+import os
 from collections.abc import Awaitable, Callable, Collection, Hashable, Iterable, Mapping
 from contextlib import suppress
 from enum import Enum, auto
@@ -23,6 +24,8 @@ from client.errors import (
     failure,
     timed_out,
 )
+from client.fork_mark import fork_mark
+from client.network.addresses import is_rejected_password, stagger_s
 from client.network.background import Background
 from client.network.connection import Connection, ConnectionSettings
 from client.network.dialer import Dialer, identify
@@ -45,8 +48,6 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-#: Maximum wait for a connection attempt before the next address is tried in parallel.
-_CONNECT_STAGGER_MS_MAX: Final = 250
 #: An attempt is cancelled this long after its deadline. Requests end by themselves, but a connection attempt does not.
 _DEADLINE_MARGIN_MS: Final = 200
 _FIRST_VERSION_WITH_FENCED: Final = 2
@@ -119,6 +120,9 @@ class Cluster:
         self._auth_error: AuthenticationError | None = None
         #: The event loop of the connections and tasks. None before the first call.
         self._loop: asyncio.AbstractEventLoop | None = None
+        self._process_id = os.getpid()
+        #: While its first byte is set, code that runs for each record may skip `check_process`.
+        self.fork_mark = fork_mark(self._process_id)
         self._closed = False
 
     def check_loop(self) -> None:
@@ -127,12 +131,24 @@ class Cluster:
             loop = asyncio.get_running_loop()
         except RuntimeError:
             raise RuntimeError("this client needs a running event loop: without one, use blumfeld.sync") from None
+        if not self.fork_mark[0]:
+            self.check_process()
         if loop is not self._loop and (self._connections or self.background.is_in_use) and self._loop is not None:
             raise RuntimeError(
                 "this client belongs to another event loop: create one for each asyncio.run, thread and forked "
                 "process, or use blumfeld.sync"
             )
         self._loop = loop
+
+    def check_process(self) -> None:
+        """Raise RuntimeError in a forked child if its parent has used this client. Their sockets would be the same."""
+        if self._process_id != os.getpid():
+            if self._connections or self.background.is_in_use:
+                raise RuntimeError(
+                    "this client was inherited through a fork: create one in the child, or use blumfeld.sync"
+                )
+            self._process_id = os.getpid()
+            self.fork_mark = fork_mark(self._process_id)
 
     async def close(self) -> None:
         """Close all connections and fail the requests in flight. Idempotent."""
@@ -452,13 +468,18 @@ class Cluster:
         allow_auto_topic_creation: bool,
     ) -> MetadataResponse:
         topics = None if names is None else [MetadataRequestTopic(name=name) for name in names]
-        response = await connection.call(
-            MetadataRequest(topics=topics, allow_auto_topic_creation=allow_auto_topic_creation),
-            timeout_ms=deadline.cap(self.config.request_timeout_ms),
-        )
+        try:
+            response = await connection.call(
+                MetadataRequest(topics=topics, allow_auto_topic_creation=allow_auto_topic_creation),
+                timeout_ms=deadline.cap(self.config.request_timeout_ms),
+            )
+        except KafkaError:
+            self._dialer.avoid(connection)
+            raise
         if response.error_code != ErrorCode.NONE:
             raise failure(response.error_code, "metadata")
         if not response.brokers:
+            self._dialer.avoid(connection)
             connection.abort("the broker's metadata lists no brokers")
             raise disconnected(f"broker {connection.endpoint}", "its metadata lists no brokers yet")
         self._learn_cluster_id(connection, response.cluster_id)
@@ -608,14 +629,13 @@ class Cluster:
         pending: list[asyncio.Task[Connection]] = []
         failures: list[BaseException] = []
         loop = asyncio.get_running_loop()
-        stagger_ms = min(_CONNECT_STAGGER_MS_MAX, self.config.socket_connection_setup_timeout_ms // 4)
         try:
             while untried or pending:
                 if untried:
                     pending.append(loop.create_task(self._connection_to(untried.pop(0), Channel.MAIN)))
                 await asyncio.wait(
                     pending,
-                    timeout=stagger_ms / 1000 if untried else None,
+                    timeout=stagger_s(self.config.socket_connection_setup_timeout_ms) if untried else None,
                     return_when=asyncio.FIRST_COMPLETED,
                 )
                 for task in [each for each in pending if each.done()]:
@@ -623,7 +643,7 @@ class Cluster:
                     error = _cancelled_error("a broker") if task.cancelled() else task.exception()
                     if error is None:
                         return task.result()
-                    if isinstance(error, AuthenticationError) and error.code is ErrorCode.SASL_AUTHENTICATION_FAILED:
+                    if is_rejected_password(error):
                         # All brokers share the same users, and trying each would look like password guessing.
                         raise error
                     failures.append(error)

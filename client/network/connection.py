@@ -162,6 +162,8 @@ class Connection:
 
     def __init__(self, endpoint: Endpoint, settings: ConnectionSettings, clock: Clock) -> None:
         self.endpoint = endpoint
+        #: The address of the endpoint's host to which it connects.
+        self.address = endpoint.host
         self._subject = f"broker {endpoint}"
         self._settings = settings
         self._settings_work = False
@@ -190,18 +192,25 @@ class Connection:
 
     @classmethod
     async def open(
-        cls, endpoint: Endpoint, settings: ConnectionSettings, clock: Clock, *, settings_work: bool = False
+        cls,
+        endpoint: Endpoint,
+        settings: ConnectionSettings,
+        clock: Clock,
+        *,
+        settings_work: bool = False,
+        address: str = "",
     ) -> "Connection":
         """Connect, negotiate API versions and authenticate.
 
         `settings_work` says that the cluster has served a request with these settings, so errors do not suspect them.
+        `address` chooses one of the host's addresses. A certificate must still match the host.
 
         Raises ClientError(NETWORK_EXCEPTION) if the peer is unreachable, unresponsive or not a broker. The caller's
         request has not been sent then, so it can go to another broker. Raises AuthenticationError if TLS or SASL
         authentication fails.
         """
         connection = cls(endpoint, settings, clock)
-        connection._settings_work = settings_work
+        connection._settings_work, connection.address = settings_work, address or endpoint.host
         try:
             async with asyncio.timeout(settings.connect_timeout_ms / 1000):
                 await connection._connect()
@@ -361,11 +370,11 @@ class Connection:
         tls, host = self._settings.tls, self.endpoint.host
         options: dict[str, Any] = {} if tls is None else {"ssl": tls.context(), "server_hostname": host}
         try:
-            await loop.create_connection(self._receiver, host, self.endpoint.port, **options)
+            await loop.create_connection(self._receiver, self.address, self.endpoint.port, **options)
         except OSError as error:
             if tls is not None:
                 await self._explain_tls(tls, error)
-            raise disconnected(self._subject, f"cannot connect: {_os_reason(error)}") from error
+            raise disconnected(self._subject, f"cannot connect: {os_reason(error)}") from error
         except UnicodeError as error:
             raise disconnected(self._subject, "cannot connect: the host name is not valid") from error
 
@@ -384,7 +393,7 @@ class Connection:
         # the hello as an oversized request. Probe with plaintext to find out.
         plaintext_settings = replace(self._settings, tls=None, credentials=None)
         try:
-            (await Connection.open(self.endpoint, plaintext_settings, self._clock)).abort()
+            (await Connection.open(self.endpoint, plaintext_settings, self._clock, address=self.address)).abort()
         except ClientError:
             raise disconnected(self._subject, "the broker closed the connection during the TLS handshake") from error
         raise plaintext_port_error(self.endpoint) from error
@@ -646,7 +655,7 @@ def _set_exception(future: "asyncio.Future[Any]", error: ClientError) -> None:
         future.exception()
 
 
-def _os_reason(error: OSError) -> str:
+def os_reason(error: OSError) -> str:
     """Return the OS error text without the address, which the caller's message already contains."""
     return os.strerror(error.errno) if error.errno and error.errno > 0 else error.strerror or str(error)
 

@@ -9,11 +9,12 @@ Source: KIP-1242 (ApiVersions names the expected broker).
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection, Iterator
+from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterator
 from contextlib import contextmanager, suppress
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from client.errors import ClientError, disconnected
+from client.network.addresses import discard, open_any, resolve, stagger_s
 from client.network.connection import Connection, ConnectionSettings
 from client.network.metadata import MetadataCache
 from client.network.problem_log import warn_of_address
@@ -28,6 +29,7 @@ from cluster.wire.messages.metadata import MetadataRequest
 _PATIENCE_S: Final = 2.0
 #: The time limit for those. A broker that is down is reported this much later if a bootstrap address hangs.
 _SEARCH_S: Final = 3.0
+_FAILED_ADDRESSES_MAX: Final = 100
 
 
 class Identity(NamedTuple):
@@ -72,6 +74,14 @@ class Dialer:
         self._ask_bootstrap = ask_bootstrap
         #: Advertised address -> the address at which its broker was last reached, which may be the same.
         self._reached: dict[Endpoint, Endpoint] = {}
+        #: The addresses of each host name that have accepted a connection and then failed, the latest last.
+        self._failed: dict[Endpoint, list[str]] = {}
+
+    def avoid(self, connection: Connection) -> None:
+        """Try the other addresses of this connection's host first from now on."""
+        if connection.address != connection.endpoint.host:
+            earlier = [each for each in self._failed.get(connection.endpoint, ()) if each != connection.address]
+            self._failed[connection.endpoint] = [*earlier[-_FAILED_ADDRESSES_MAX:], connection.address]
 
     async def open(self, endpoint: Endpoint, bootstrap_servers: Collection[Endpoint]) -> Connection:
         """Connect to a bootstrap server, or to the broker that advertises `endpoint`. Raises ClientError."""
@@ -95,7 +105,14 @@ class Dialer:
         return connection
 
     async def _connect(self, endpoint: Endpoint) -> Connection:
-        return await Connection.open(endpoint, self._settings, self._clock, settings_work=bool(self._metadata.brokers))
+        def open_one(address: str) -> Coroutine[Any, Any, Connection]:
+            settings_work = bool(self._metadata.brokers)
+            return Connection.open(endpoint, self._settings, self._clock, settings_work=settings_work, address=address)
+
+        timeout_ms, failed = self._settings.connect_timeout_ms, self._failed.get(endpoint, [])
+        addresses = await resolve(endpoint, timeout_ms)
+        addresses.sort(key=lambda each: failed.index(each) if each in failed else -1)
+        return await open_any(addresses, open_one, stagger_s(timeout_ms))
 
     async def _connect_to_cluster(self, endpoint: Endpoint) -> Connection:
         connection = await self._connect(endpoint)
@@ -130,7 +147,7 @@ class Dialer:
                 )
             return found
         finally:
-            _discard([direct], found)
+            discard([direct], found)
 
     async def _search(self, node_id: int, endpoints: list[Endpoint]) -> Connection | None:
         """Return a connection to the broker through any of `endpoints`, or None."""
@@ -146,7 +163,7 @@ class Dialer:
                         )
             return found
         finally:
-            _discard(attempts, found)
+            discard(attempts, found)
 
     async def _connect_to_broker(self, endpoint: Endpoint, node_id: int) -> Connection:
         connection = await self._connect(endpoint)
@@ -170,15 +187,3 @@ def _aborting_on_failure(connection: Connection) -> Iterator[None]:
             # The caller's request has not been sent, so it can go to another broker.
             raise disconnected(error.subject, error.message) from None
         raise
-
-
-def _discard(attempts: Collection["asyncio.Task[Connection]"], kept: Connection | None) -> None:
-    """End the attempts, and close all their connections but `kept`."""
-
-    def close(attempt: "asyncio.Task[Connection]") -> None:
-        if not attempt.cancelled() and attempt.exception() is None and attempt.result() is not kept:
-            attempt.result().abort()
-
-    for attempt in attempts:
-        attempt.cancel()
-        attempt.add_done_callback(close)

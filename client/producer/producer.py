@@ -117,6 +117,8 @@ class Producer(Generic[SentKeyT, SentValueT]):
         must be open, and it can only be aborted after such an error. A wrong argument raises TypeError or ValueError,
         and changes nothing. A call that raises has not queued its record; one that is cancelled may have.
         """
+        if not self._cluster.fork_mark[0]:
+            self._cluster.check_process()
         intake = self._intake
         if appended := intake.append(topic, key, value, partition, timestamp_ms, headers, on_delivery):
             self._sender.open_batches.update_counters()

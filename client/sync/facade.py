@@ -11,8 +11,8 @@ from functools import cache, update_wrapper
 from types import TracebackType
 from typing import Any, Concatenate, Final, Generic, ParamSpec, Self, TypeVar
 
+from client.fork_mark import fork_mark
 from client.producer.sender import EXIT_FLUSH_MS
-from client.sync.fork_mark import fork_mark
 from client.sync.log_relay import relay
 from client.sync.loop_thread import LoopThread
 from cluster.host.steady_clock import steady_s

@@ -209,6 +209,7 @@ MOVED: Final = {
     "client.retry": "client.network.retry",
     "client.share.signals": "client.signals",
     "client.subscription": "client.consumer.subscription",
+    "client.sync.fork_mark": "client.fork_mark",
     "client.target": "tools.target",
     "client.transaction_session": "client.producer.transaction_session",
     "client.transactions": "client.producer.transactions",

@@ -276,6 +276,10 @@ class SimLoop(asyncio.BaseEventLoop):
     async def create_server(self, *arguments: Any, **options: Any) -> Any:
         return await self.tcp.create_server(*arguments, **options)
 
+    async def getaddrinfo(self, host: Any, port: Any, **_options: Any) -> Any:
+        """A machine's name is its only address."""
+        return [(0, 0, 0, "", (host, port))]
+
     async def create_connection(self, *arguments: Any, **options: Any) -> Any:
         return await self.tcp.create_connection(*arguments, **options)
 

@@ -307,3 +307,39 @@ def test_a_handler_of_debug_lines_may_start_its_producer_on_first_use_and_after_
     """
     assert run(fake, program).stderr == ""
     assert stored(fake) == [b"parent", b"child"]
+
+
+@pytest.mark.parametrize("key", ["None", 'b"key"'])
+@pytest.mark.parametrize("child_loop", ["loop", "asyncio.new_event_loop()"])
+def test_a_forked_child_cannot_send_with_an_asyncio_producer_that_its_parent_uses(fake, child_loop, key):
+    done = run(
+        fake,
+        f"""
+        loop, producer = asyncio.new_event_loop(), blumfeld.Producer(settings)
+        for _ in range(3): loop.run_until_complete(producer.send("orders", b"parent", key={key}))
+        if not os.fork():
+            try:
+                {child_loop}.run_until_complete(producer.send("orders", b"child", key={key}))
+            except RuntimeError as error:
+                print(error, flush=True)
+            os._exit(0)
+        os.wait()
+        loop.run_until_complete(producer.close())
+        """,
+    )
+    assert "inherited through a fork" in done.stdout
+    assert stored(fake) == [b"parent"] * 3
+
+
+def test_a_forked_child_can_use_an_asyncio_producer_that_its_parent_has_only_created(fake):
+    run(
+        fake,
+        """
+        async def main():
+            async with producer:
+                await producer.send("orders", b"child")
+        producer = blumfeld.Producer(settings)
+        os.wait() if os.fork() else asyncio.run(main())
+        """,
+    )
+    assert stored(fake) == [b"child"]
