@@ -5,6 +5,7 @@ request pauses by itself (`cluster.tasks.steps`).
 """
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import Any, Final
 
 from broker.requests.registry import ApiTable
@@ -123,7 +124,7 @@ SLICINGS: Final[Mapping[Api, Sequence[Slicing]]] = {
 
 def slice_all(table: ApiTable, clock: Clock, refusals: Mapping[Api, Refusal]) -> None:
     """Let the routes in `table` serve large requests in slices."""
-    for route in table.values():
+    for key, route in table.items():
         if route.api in SLICINGS:
             slicer = Slicer(SLICINGS[route.api], route, clock, refusals.get(route.api))
-            route.split, route.work_per_byte = slicer, slicer.work_per_byte
+            table[key] = replace(route, split=slicer, work_per_byte=slicer.work_per_byte)

@@ -6,7 +6,7 @@ ApiVersions advertises the table, so a broker advertises exactly what it serves.
 
 import math
 from collections.abc import Callable, Coroutine, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
 from broker.requests.responses import Encoded, HandlerResult, RequestContext
@@ -60,12 +60,9 @@ class ServedApi:
         return VersionRange(self.api.key, self.advertised_from, self.versions[-1])
 
 
-@dataclass(slots=True)
+@dataclass(frozen=True, slots=True)
 class Route:
-    """The entry of one API in the table.
-
-    `broker.api.assembly` completes a route before any connection uses it.
-    """
+    """The entry of one API in a table. It is immutable, because tables with and without guards share routes."""
 
     api: Api
     request: type[Request[Any]]
@@ -131,6 +128,11 @@ class ApiTable(dict[int, Route]):
                     getattr(handler, name),
                     getattr(handler, "unsupported_version", None),
                 )
+
+    def wrap_handlers(self, wrap: Callable[[Api, Handle], Handle]) -> None:
+        """Wrap the handler of each route, in this table only."""
+        for key, route in self.items():
+            self[key] = replace(route, handle=wrap(route.api, route.handle))
 
     @property
     def advertised(self) -> tuple[VersionRange, ...]:

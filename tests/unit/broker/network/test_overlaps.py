@@ -1,5 +1,6 @@
 """A request begins after the earlier ones of its connection are answered, unless the table has an exception."""
 
+from dataclasses import replace
 from itertools import product
 
 import pytest
@@ -23,9 +24,7 @@ class WaitingBroker:
         routes = [
             Route(api, api.request, api.versions, VersionRange(api.key, 0, 0), self._handle, None) for api in GUARDS
         ]
-        for route in routes:
-            route.overlaps = overlapped_keys(route.api)
-        self.table = ApiTable(routes)
+        self.table = ApiTable(replace(route, overlaps=overlapped_keys(route.api)) for route in routes)
 
     def _handle(self, request, context):
         self.waiting.append((request.api, DeferredResponse()))

@@ -3,6 +3,7 @@
 import asyncio
 import functools
 from collections.abc import Callable, Coroutine, Sequence
+from dataclasses import replace
 from typing import Any, ParamSpec, cast
 
 from broker.api.discovery.api_versions import ApiVersionsApi
@@ -219,8 +220,7 @@ class Client:
         if table is None:
             table = ApiTable([*handlers, ApiVersionsApi(ApiTable(handlers).advertised)])
             # The tests of the response queue need many requests in flight. `test_overlaps` has a broker's rules.
-            for route in table.values():
-                route.overlaps = frozenset(table)
+            table = ApiTable(replace(route, overlaps=frozenset(table)) for route in table.values())
         self.connection = ClientConnection(
             listener="PLAINTEXT",
             table=table,

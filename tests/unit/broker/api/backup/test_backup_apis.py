@@ -165,8 +165,7 @@ class Coordinators(ManualClock):
         self.image = cluster_image({TRANSACTION_STATE: [partition_image()]})
         holds = CommitHoldsApi(images=self, clock=self, coordinator_apis=ApiTable([self]))
         self._table = ApiTable([self, holds])
-        for route in self._table.values():
-            route.handle = holds.wrap(route.api, route.handle)
+        self._table.wrap_handlers(holds.wrap)
 
     async def sleep_ms(self, delay_ms):
         self.advance(delay_ms)

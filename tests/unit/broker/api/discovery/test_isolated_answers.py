@@ -40,8 +40,7 @@ class StaleBroker(GuardedBroker):
             heartbeat_overdue_ms=lambda: self.overdue_ms,
             clock=self.clock,
         )
-        for route in self.table.values():
-            route.handle = self.redirects.wrap(route.api, route.handle)
+        self.table.wrap_handlers(self.redirects.wrap)
 
     async def lose_controllers(self, overdue_ms=OVERDUE_MS, *, followers_too=True):
         await self.start()

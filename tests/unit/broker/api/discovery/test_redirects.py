@@ -75,8 +75,8 @@ class Leader:
             heartbeat_overdue_ms=lambda: self.overdue_ms,
             clock=self.clock,
         )
-        for route in self.table.values():
-            route.handle = self.redirects.wrap(route.api, sessions.wrap(route.api, route.handle))
+        self.table.wrap_handlers(sessions.wrap)
+        self.table.wrap_handlers(self.redirects.wrap)
         slice_all(self.table, self.clock, {})
 
     def tick(self):
