@@ -283,8 +283,7 @@ def test_idempotence_survives_a_leader_change_and_a_full_restart(cluster: Cluste
         with to_leader(cluster, "once") as raw:
             again = raw.produce("once", numbered(1, "r1"))
             assert (again.error_code, again.base_offset) == (ErrorCode.NONE, 2)
-            gaps = [raw.produce("once", numbered(7, "r7")).error_code for _ in range(2)]
-            assert gaps == [ErrorCode.NOT_ENOUGH_REPLICAS, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER]
+            assert raw.produce("once", numbered(7, "r7")).error_code == ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
             old = raw.produce("once", numbered(1, "old", epoch=epoch))
             assert old.error_code == ErrorCode.INVALID_PRODUCER_EPOCH
 

@@ -5,15 +5,18 @@ to a former leader, or has been refused. Kafka's rules then do harm. They accept
 and librdkafka counts the earlier batch as written too. They report a gap to a known producer, and librdkafka resends,
 in every partition, batches that may already be written (librdkafka issue 4953).
 
-Differs from Kafka: a batch that is ahead of the log gets a retriable error. Clients retry from their oldest batch. So
-if the batch returns, and no earlier batch has come in between, it is its producer's oldest, and Kafka's rules judge it.
+Differs from Kafka: a batch that is ahead of the log gets a retriable error. The client retries from its oldest batch.
+So if the batch returns, and no earlier batch has come in between, it is its producer's oldest, and Kafka's rules apply.
+
+Only clients that are tested to retry in that way get this error. Others can lose records in a retry, or retry each
+batch on its own timer, so they get Kafka's rules at once.
 """
 
 from typing import Final, NamedTuple
 
 from broker.log.producers.state import SEQUENCE_MASK, WINDOW, is_after
 from broker.replication.partition import Partition
-from broker.requests.responses import RequestContext
+from broker.requests.responses import ClientSoftware, RequestContext
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition
 from cluster.records.batch import HEADER_SIZE, MAGIC, BatchHeader, unpack_header
@@ -22,8 +25,9 @@ from cluster.structures.bounded_dicts import evict_oldest
 
 #: The number of (partition, producer) entries. Beyond it the oldest is dropped, which costs its producer another retry.
 ENTRIES_MAX: Final = 10_000
-#: The version of Produce in the release of Kafka from which clients name their software (KIP-511).
-_FIRST_VERSION_WITH_NAMES: Final = 8
+#: The software names (KIP-511) of the protected clients, besides librdkafka and its wrappers. A client belongs here
+#: only if its current release and an old one pass `make same-faults` and the election tests with the rule.
+PROTECTED_CLIENTS: Final = frozenset({"blumfeld-python", "apache-kafka-java", "kgo", "kafka-python"})
 
 
 class _Position(NamedTuple):
@@ -56,7 +60,7 @@ class BatchOrder:
     def check(self, partition: Partition, header: BatchHeader, context: RequestContext) -> None:
         """Call this just before the append. Raise KafkaError unless Kafka's rules may judge the batch."""
         producers = partition.log.producers
-        if not (producers.is_ahead(header) and _retries_in_order(context)):
+        if not (producers.is_ahead(header) and _is_protected(context.software)):
             return
         position = _Position(partition.leading().role.leader_epoch, header.producer_epoch, header.base_sequence)
         producers.check_epoch(header.producer_id, header.producer_epoch)
@@ -86,10 +90,5 @@ class BatchOrder:
             evict_oldest(self._oldest)
 
 
-def _retries_in_order(context: RequestContext) -> bool:
-    """A client from before KIP-511 may be kafkajs, which loses records after a retriable error of one partition.
-
-    kafkajs gives the sequences of all partitions of that request to other records. Its batches cannot pass each other
-    on one connection, because it has one request in flight.
-    """
-    return context.api_version >= _FIRST_VERSION_WITH_NAMES or bool(context.software and context.software.name)
+def _is_protected(software: ClientSoftware | None) -> bool:
+    return software is not None and (software.is_librdkafka or software.name in PROTECTED_CLIENTS)

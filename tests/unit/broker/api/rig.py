@@ -22,7 +22,7 @@ from broker.replication.partition import Partition
 from broker.replication.roles import LeaderRole
 from broker.replication.topic_configs import TopicConfigs
 from broker.requests.registry import ApiTable
-from broker.requests.responses import DeferredResponse, RequestContext
+from broker.requests.responses import ClientSoftware, DeferredResponse, RequestContext
 from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode, KafkaError
 from cluster.host.disk import HostDisk
@@ -326,6 +326,8 @@ class Broker:
         self.client_quotas = ClientQuotas()
         self.controller = ScriptedController(cluster_image() if image is None else image)
         self.replicas = Replicas(directory, self.controller)
+        self.software = ClientSoftware()
+        self.software.identify("blumfeld-python")
         properties = BrokerProperties.of(settings or {})
         self.table: ApiTable = unprotected.apis(
             broker_id=BROKER_ID,
@@ -352,7 +354,7 @@ class Broker:
         """Call the request's handler and return its raw result."""
         route = self.table[request.api.key]
         assert version in route.versions
-        return route.handle(request, RequestContext(version, "test", listener, "10.0.0.9:5000"))
+        return route.handle(request, RequestContext(version, "test", listener, "10.0.0.9:5000", software=self.software))
 
     def ask(self, request: Request[Any], version: int, *, listener: str = "PLAINTEXT") -> Any:
         """Return the response of a handler that responds immediately."""

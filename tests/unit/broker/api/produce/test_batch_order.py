@@ -4,7 +4,7 @@ import pytest
 
 from broker.api.produce.batch_order import ENTRIES_MAX, BatchOrder
 from broker.log.config import LogConfig
-from broker.requests.responses import ClientSoftware, RequestContext
+from broker.requests.responses import RequestContext
 from cluster.errors import ErrorCode, KafkaError
 from cluster.records.batch import parse_header
 from tests.unit.broker.api.produce.test_produce import alone, one, only, replicated
@@ -73,22 +73,24 @@ def test_a_fenced_producer_hears_so_at_once(tmp_path):
     assert [send(broker, 0, epoch=1), send(broker, 5)] == [OK, ErrorCode.INVALID_PRODUCER_EPOCH]
 
 
-def context_of(version, name=""):
-    context = RequestContext(version, None, "PLAINTEXT", "here", software=ClientSoftware())
-    context.software.identify(name)
-    return context
-
-
-@pytest.mark.parametrize(("version", "name", "code"), [(7, "", OK), (7, "librdkafka", RETRY), (8, "", RETRY)])
-def test_a_client_that_may_be_kafkajs_is_judged_at_once(tmp_path, version, name, code):
-    request = one(numbered(40))
-    assert only(alone(tmp_path).table[request.api.key].handle(request, context_of(version, name))).error_code == code
+@pytest.mark.parametrize(
+    ("name", "code"),
+    [
+        *((name, RETRY) for name in ("librdkafka", "confluent-kafka-go", "blumfeld-python", "apache-kafka-java")),
+        *((name, OK) for name in ("", "sarama", "platformatic-kafka", "a-future-client")),
+    ],
+)
+def test_a_client_that_is_not_listed_gets_kafkas_rules_at_once(tmp_path, name, code):
+    broker = alone(tmp_path)
+    broker.software.identify(name)
+    assert send(broker, 40) == code
 
 
 @pytest.mark.long
 def test_only_the_newest_refusals_are_kept(tmp_path):
-    order, partition, header = BatchOrder(), alone(tmp_path).replicas.partition("t", 0), parse_header(numbered(5))
+    broker, order, header = alone(tmp_path), BatchOrder(), parse_header(numbered(5))
+    partition, context = broker.replicas.partition("t", 0), RequestContext(9, None, "", "", software=broker.software)
     for producer_id in (*range(ENTRIES_MAX + 1), 0):
         with pytest.raises(KafkaError):
-            order.check(partition, header._replace(producer_id=producer_id), context_of(9))
-    order.check(partition, header._replace(producer_id=ENTRIES_MAX), context_of(9))
+            order.check(partition, header._replace(producer_id=producer_id), context)
+    order.check(partition, header._replace(producer_id=ENTRIES_MAX), context)

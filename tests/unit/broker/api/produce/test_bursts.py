@@ -20,6 +20,7 @@ from cluster.security.acls import AclOperation, AclResourceType
 from cluster.security.quotas import QuotaEntity, QuotaPart
 from cluster.wire.codec import decode_message
 from cluster.wire.headers import decode_response
+from cluster.wire.messages.api_versions import ApiVersionsRequest
 from cluster.wire.messages.produce import (
     PRODUCE,
     PartitionProduceData,
@@ -125,6 +126,8 @@ async def test_a_retried_burst_is_not_written_again(tmp_path):
 @on_loop
 async def test_a_rejected_burst_does_not_count_as_an_unknown_producers_first_attempt(tmp_path):
     leader = Leader(tmp_path)
+    leader.client.send(sent(ApiVersionsRequest(client_software_name="librdkafka", client_software_version="2"), 3, 9))
+    leader.client.transport.written.clear()
     leader.client.send(b"".join(numbered(3, 4)))
     assert results(leader.client) == [(ErrorCode.NOT_ENOUGH_REPLICAS, -1)] * 4
 
