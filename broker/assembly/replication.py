@@ -78,6 +78,7 @@ class ReplicationParts:
             controllers=process.controllers.all,
             own_file=process.configs.agreed.own_file,
             on_file=self._on_file,
+            is_out_of_descriptors=lambda: process.storage.has_descriptor_errors,
         )
         self.link = self._build_link(link_settings)
         self.failover = FailoverTracker(

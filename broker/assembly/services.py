@@ -10,7 +10,7 @@ from broker.assembly.maintenance import MaintenanceParts
 from broker.assembly.process import BrokerProcess, Tasks
 from broker.assembly.replication import ReplicationParts
 from broker.maintenance.login_notices import LoginNotices
-from broker.maintenance.notices import Notice, find_notices
+from broker.maintenance.notices import Notice, descriptor_shortage, find_notices
 from broker.maintenance.repair.loop import LogRepair
 from broker.maintenance.setup_notices import SetupNotices
 from broker.metrics.offset_reports import OffsetReports
@@ -113,7 +113,8 @@ class ServiceParts:
             Notice(f"broker {process.config.node_id} cannot load {failure}", cure, is_problem=True)
             for failure in self._coordinators.load_failures()
         ]
-        return [*unloaded, *self._logins.for_status(), *found]
+        shortages = map(descriptor_shortage, parts.polling.brokers_out_of_descriptors())
+        return [*unloaded, *shortages, *self._logins.for_status(), *found]
 
     def _warnings(self) -> list[str]:
         return self._replication.witnesses.warnings() + self._setup.for_log(self._replication.link.image)

@@ -47,6 +47,15 @@ _FUTURE_TIMESTAMP: Final = Notice(
 _UNKNOWN: Final = Notice("of a cause that is unknown here", "see the broker's log, and the free space of its disk")
 
 
+def descriptor_shortage(broker_id: int) -> Notice:
+    return Notice(
+        f"broker {broker_id} is out of file descriptors, so writes with acks=all to its partitions stop until it has "
+        "left their ISR. That takes up to 12 s plus replica.lag.time.max.ms (30 s by default)",
+        "raise the limit of open files (`ulimit -n`), and restart the node",
+        is_problem=True,
+    )
+
+
 def find_notices(
     replicas: ReplicaManager,
     witnesses: Witnesses,

@@ -49,6 +49,7 @@ class Polling:
         controllers: Callable[[], Mapping[int, Endpoint]],
         own_file: Mapping[str, str],
         on_file: Callable[[int, Mapping[str, str]], None],
+        is_out_of_descriptors: Callable[[], bool],
     ) -> None:
         self._peers = peers
         self._net = net
@@ -57,6 +58,9 @@ class Polling:
         self._controllers = controllers
         self._own_file = own_file
         self._on_file = on_file
+        self._is_out_of_descriptors = is_out_of_descriptors
+        #: The other brokers whose last response has reported a lack of file descriptors.
+        self._out_of_descriptors: set[int] = set()
         #: The brokers of the last periodic round. None until a round has ended.
         self._asked: object = None
         self._skewed: set[int] = set()
@@ -67,6 +71,11 @@ class Polling:
         net.serve_call(PING, self._serve_ping)
         net.serve_call(READ_VIEW, self._serve_view)
         net.serve_call(READ_CLOCK, self._serve_clock)
+
+    def brokers_out_of_descriptors(self) -> list[int]:
+        """Return the unfenced brokers that report a lack of file descriptors, including this one."""
+        others = [each.broker_id for each in self._peers.unfenced() if each.broker_id in self._out_of_descriptors]
+        return sorted(others + [self._peers.broker_id] * self._is_out_of_descriptors())
 
     # Asking.
 
@@ -146,6 +155,10 @@ class Polling:
         if self._peers.is_prompt(asked_ms):
             self._log_skew(broker.broker_id, view.wall_ms - self._clock.host.wall_ms())
         self._on_file(broker.broker_id, dict(view.settings))
+        if view.is_out_of_descriptors:
+            self._out_of_descriptors.add(broker.broker_id)
+        else:
+            self._out_of_descriptors.discard(broker.broker_id)
 
     async def _read_controller(self, node_id: int, address: Endpoint) -> None:
         asked_ms = self._clock.now_ms()
@@ -180,6 +193,7 @@ class Polling:
             wall_ms=self._clock.host.wall_ms(),
             metadata_offset=self._peers.image().offset,
             settings=self._own_file,
+            is_out_of_descriptors=self._is_out_of_descriptors(),
         )
         return view.SerializeToString(deterministic=True)
 

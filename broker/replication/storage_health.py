@@ -52,6 +52,11 @@ class StorageHealth:
     def is_out_of_descriptors(self) -> bool:
         return self._clock.now_ms() < self._report_until_ms
 
+    @property
+    def has_descriptor_errors(self) -> bool:
+        """Whether such an error is recent. Unlike `is_out_of_descriptors`, this begins at once and ends soon."""
+        return bool(self._reject_until_ms) and self._clock.now_ms() < self._reject_until_ms + SHORTAGE_MS
+
     def check_append(self, coordinated: Partition | None = None, records: Buffer = b"") -> None:
         """`coordinated` is the partition if `records` are those of a coordinator, which may use the reserve."""
         is_full = self.full_disks.includes_own

@@ -159,7 +159,7 @@ class ReadViewRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class BrokerView(_message.Message):
-    __slots__ = ("broker_id", "wall_ms", "metadata_offset", "settings")
+    __slots__ = ("broker_id", "wall_ms", "metadata_offset", "settings", "is_out_of_descriptors")
     class SettingsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -171,8 +171,10 @@ class BrokerView(_message.Message):
     WALL_MS_FIELD_NUMBER: _ClassVar[int]
     METADATA_OFFSET_FIELD_NUMBER: _ClassVar[int]
     SETTINGS_FIELD_NUMBER: _ClassVar[int]
+    IS_OUT_OF_DESCRIPTORS_FIELD_NUMBER: _ClassVar[int]
     broker_id: int
     wall_ms: int
     metadata_offset: int
     settings: _containers.ScalarMap[str, str]
-    def __init__(self, broker_id: _Optional[int] = ..., wall_ms: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., settings: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    is_out_of_descriptors: bool
+    def __init__(self, broker_id: _Optional[int] = ..., wall_ms: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., settings: _Optional[_Mapping[str, str]] = ..., is_out_of_descriptors: bool = ...) -> None: ...

@@ -1,13 +1,14 @@
 """Processes that are killed, paused, or run out of file descriptors."""
 
 import time
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from tests.chaos.experiment import TOPIC, experiment
 from tests.chaos.lab import NODES, Lab
-from tests.e2e.harness import wait_for
+from tests.e2e.harness import blumfeld, wait_for
 
 
 @pytest.mark.smoke
@@ -70,7 +71,7 @@ def test_short_pauses_of_a_leader_lose_nothing(tmp_path: Path) -> None:
 
 
 def test_a_broker_that_runs_out_of_file_descriptors_loses_nothing(tmp_path: Path) -> None:
-    """The broker logs the cause, and writes resume once it may open files again."""
+    """The broker logs the cause, the status reports it, and writes resume once it may open files again."""
     with (
         Lab(tmp_path) as lab,
         experiment(lab, "a leader may open no more files", configs={"segment.bytes": "20000"}) as trial,
@@ -81,5 +82,7 @@ def test_a_broker_that_runs_out_of_file_descriptors_loses_nothing(tmp_path: Path
         wait_for(lambda: "Too many open files" in lab.log_text(leader) or None, "error", 60)
         time.sleep(6)
         if lab.is_running(leader):
+            status = partial(blumfeld, "cluster", "status", "-b", lab.bootstrap, check=False)
+            wait_for(lambda: f"broker {leader} is out of file descriptors" in status().stdout or None, "report", 60)
             lab.limit_files(leader, open_now + 1000)
         trial.load.wait_for_progress()

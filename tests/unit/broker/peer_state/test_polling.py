@@ -32,6 +32,7 @@ class Broker:
             controllers=dict,
             own_file={"id": str(broker_id)},
             on_file=self.files.__setitem__,
+            is_out_of_descriptors=lambda: self.fault == "out of descriptors",
         )
         self.tasks = [asyncio.ensure_future(self.polling.run_quick_rounds())]
 
@@ -200,5 +201,15 @@ def test_a_broker_that_responds_within_the_lease_is_never_unreachable():
             await asyncio.sleep(0.1)
             named.update(first.peers.unreachable())
         assert named == {3}
+
+    run(main)
+
+
+def test_every_broker_knows_which_broker_is_out_of_file_descriptors():
+    async def main():
+        first, second, _ = three_brokers()
+        for second.fault, expected in (("out of descriptors", [2]), (None, [])):
+            await first.is_current()
+            assert [each.polling.brokers_out_of_descriptors() for each in (first, second)] == [expected] * 2
 
     run(main)
