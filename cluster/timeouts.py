@@ -12,6 +12,8 @@ ATTEMPT_MS: Final = 1000
 PING_MS: Final = 500
 #: Within this time the controllers replace a silent active controller, and a replaced one steps down.
 ELECTION_MS: Final = 2000
+#: The nodes of a healthy cluster start or stop within this time of each other. A shorter wait for them is no warning.
+START_MS: Final = 30_000
 
 
 class Timeouts(NamedTuple):

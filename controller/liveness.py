@@ -299,6 +299,10 @@ class Liveness:
         overdue = [state for state, since_ms in behind.items() if now_ms - since_ms >= timeout_ms]
         return [effect for state in overdue for effect in self._fence(state, reason, now_ms)]
 
+    def is_shutting_down(self, broker_id: int) -> bool:
+        state = self._brokers[broker_id]
+        return state.wants_shutdown or state.broker.in_controlled_shutdown
+
     def lowest_applied_offset(self) -> int | None:
         """Return the offset that all unfenced brokers have applied, or None if there is no unfenced broker."""
         offsets = [state.applied_offset for state in self._brokers.values() if not state.broker.fenced]

@@ -20,6 +20,7 @@ from cluster.metadata.records import NO_LEADER
 from cluster.metadata.releases import V0_3, V0_7, V0_10
 from cluster.seams import Clock, NotLeader, UnknownOutcome
 from cluster.tasks.wakeup import Wakeup
+from cluster.timeouts import START_MS
 from controller.crash_elections import awaited_replicas
 from controller.decision import UNCLEAN_ELECTION, unclean_election_allowed
 from controller.proposals import Proposer, TooManyInFlight
@@ -40,8 +41,9 @@ _ALL_CRASHED: Final = "the replicas are back after a crash"
 _ALL_LOST: Final = "records are lost, because the in-sync replicas had their directories on no volume"
 _WAITING: Final = (
     "%d partitions, such as %s/%d, stay without a leader, because brokers %s may have acknowledged records that no "
-    "live replica has: start these brokers, or accept a possible loss with `blumfeld topic elect TOPIC --unclean`"
+    "live replica has"
 )
+_ADVICE: Final = ": start these brokers, or accept a possible loss with `blumfeld topic elect TOPIC --unclean`"
 
 
 class UncleanElections:
@@ -54,8 +56,9 @@ class UncleanElections:
         self._image: MetadataImage | None = None
         #: Partition -> (broker id, broker epoch) -> report.
         self._reports: dict[TopicIdPartition, dict[tuple[int, int], LogReport]] = {}
-        #: The sets of brokers that partitions wait for, as they were last logged.
-        self._awaited: set[tuple[int, ...]] = set()
+        #: The sets of brokers that partitions wait for, each with the time at which that wait is due for a warning.
+        #: None after the warning.
+        self._awaited: dict[tuple[int, ...], int | None] = {}
         #: Since when each leaderless partition has had a candidate that could be elected uncleanly.
         self._electable_since_ms: dict[TopicIdPartition, int] = {}
         #: When the first wait for missing replicas ends, if there is one.
@@ -136,15 +139,28 @@ class UncleanElections:
                     due.setdefault(_UNCLEAN_ALLOWED, []).append(key)
             elif partition.last_eligible:
                 waiting.setdefault(tuple(sorted(awaited)), []).append(key)
-        for awaited, keys in waiting.items():
-            if awaited not in self._awaited:
-                log.warning(_WAITING, len(keys), image.topics[keys[0].topic_id].name, keys[0].partition, list(awaited))
-        self._awaited = set(waiting)
+        self._log_waits(image, waiting, now_ms)
+        wait_ends_ms += [warning_ms for warning_ms in self._awaited.values() if warning_ms is not None]
         self._wait_ends_ms = min(wait_ends_ms, default=None)
         if due:
             # The resulting image starts the next round.
             reason, keys = next(iter(due.items()))
             await self._elect(image, keys[:AUTOMATIC_ELECTIONS_MAX], reason)
+
+    def _log_waits(
+        self, image: MetadataImage, waiting: dict[tuple[int, ...], list[TopicIdPartition]], now_ms: int
+    ) -> None:
+        """Advise an unclean election only once the brokers have had time to start."""
+        earlier, self._awaited = self._awaited, {}
+        for awaited, keys in waiting.items():
+            facts = len(keys), image.topics[keys[0].topic_id].name, keys[0].partition, list(awaited)
+            if awaited not in earlier:
+                log.info(_WAITING, *facts)
+            warning_ms = earlier.get(awaited, now_ms + START_MS)
+            if warning_ms is not None and warning_ms <= now_ms:
+                log.warning(_WAITING + _ADVICE, *facts)
+                warning_ms = None
+            self._awaited[awaited] = warning_ms
 
     async def _elect(self, image: MetadataImage, keys: list[TopicIdPartition], reason: str) -> None:
         log.warning("electing leaders for %d partitions: %s", len(keys), reason)

@@ -382,7 +382,8 @@ class PySyncObjQuorum:
         before, self._membership = self._membership, self._voter.membership
         if self._membership is VoterMembership.OBSERVER and before is not VoterMembership.OBSERVER:
             if self.node_id in self.voter_ids:
-                log.warning("raft: this voter has an empty disk in an existing quorum: it cannot vote until caught up")
+                # The slowest node of a new cluster gets here too.
+                log.info("raft: this voter has an empty disk in an existing quorum: it cannot vote until caught up")
         elif self._membership is VoterMembership.VOTER and before is VoterMembership.OBSERVER:
             can_vote = " and can vote again" if self.node_id in self.voter_ids else ""
             log.info("raft: this controller has caught up with the quorum%s", can_vote)

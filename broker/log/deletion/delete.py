@@ -8,7 +8,7 @@ says that it blocks, it raises WouldBlock instead of waiting, and no record has 
 
 from collections.abc import Sequence
 from functools import partial
-from typing import Protocol
+from typing import Final, Protocol
 
 from broker.log import names
 from broker.log.catalog.entry import Purge
@@ -25,6 +25,12 @@ from broker.log.storage.segment import Segment
 from cluster.ids import TopicIdPartition, TopicPartition
 from cluster.seams import Job
 from cluster.storage import free_files
+
+#: A replica cannot tell whether a former leader has acknowledged the records above the high watermark.
+_NORMAL_DIVERGENCE: Final = (
+    ". This is normal after a change of leader: the offsets are above this replica's high watermark, and producers "
+    "send unacknowledged records again. Acknowledged records are lost only with acks=1 or an unclean election"
+)
 
 
 class _LogDirectory(Protocol):
@@ -64,9 +70,11 @@ def from_offset(log: PartitionLog, offset: int, reason: reasons.TruncationReason
     """Truncate the log. Raises LogCorrupt, and deletes nothing, if batches below `offset` must be repaired first."""
     _require(reason.allows(log, offset), f"{log} must not end at {offset}: {reason.text}")
     offsets = range(max(offset, log.log_start_offset), log.log_end_offset)
-    copy = _rescue(log, offsets)
+    copy, cause = _rescue(log, offsets), reason.text
+    if isinstance(reason, reasons.Diverged) and offset >= log.high_watermark:
+        cause += _NORMAL_DIVERGENCE
     log.truncate_to(offset)
-    _report(log, offsets, reason.text, copy)
+    _report(log, offsets, cause, copy)
 
 
 def all_records(

@@ -12,6 +12,7 @@ from cluster.metadata.commands import BeginControlledShutdown, ElectionType, Ele
 from cluster.metadata.log_ends import BrokerLogs, LogEnd, LogReport
 from cluster.metadata.records import NO_LEADER
 from cluster.metadata.releases import CURRENT, V0_3, V0_7
+from cluster.timeouts import START_MS
 from controller.unclean_elections import MISSING_REPLICAS_WAIT_MS, UncleanElections
 from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
@@ -241,3 +242,22 @@ def test_the_commands_of_earlier_releases_pass_over_a_broker_that_is_shutting_do
     world = leaderless_world(level=CURRENT.level, stopping=(3,), rules=V0_7.rules - 1)
     world.do(election(world, {2: (0, 10), 3: (0, 11)}))
     assert world.partition("t").leader == 2
+
+
+def test_an_unclean_election_is_advised_once_and_only_after_the_brokers_have_had_time_to_start(caplog):
+    world = crashed_world(back=[2])
+    elections = UncleanElections(LoopClock(), None, allowed_by_default=lambda: False)
+    [logs] = election(world, {2: (3, 45, 60)}).logs
+
+    async def main():
+        elections.activate(world.image)
+        running = asyncio.ensure_future(elections.run())
+        elections.on_heartbeat(SimpleNamespace(broker_id=2, broker_epoch=logs.broker_epoch, logs=logs.reports))
+        await asyncio.sleep(START_MS / 1000 - 1)
+        assert [(each.levelname, "--unclean" in each.message) for each in caplog.records] == [("INFO", False)]
+        await asyncio.sleep(100)
+        assert [(each.levelname, "--unclean" in each.message) for each in caplog.records[1:]] == [("WARNING", True)]
+        running.cancel()
+
+    caplog.set_level("INFO")
+    run(main)

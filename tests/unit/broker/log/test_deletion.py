@@ -187,3 +187,11 @@ def test_copies_are_kept_for_a_bounded_size_and_time(tmp_path, is_short_of_space
         task.cancel()
 
     run(scene)
+
+
+@pytest.mark.parametrize(("offset", "is_normal"), [(25, True), (20, True), (19, False)])
+def test_a_divergence_is_called_normal_only_above_the_high_watermark(tmp_path, offset, is_normal):
+    log, reports = written(tmp_path).log, []
+    log.files.on_deletion = lambda deletion, _: reports.append(deletion)
+    delete.from_offset(log, offset, reasons.Diverged(EpochEnd(3, offset)))
+    assert ["This is normal" in each for each in reports] == [is_normal]
