@@ -130,7 +130,11 @@ def test_a_healthy_cluster_equals_its_restore(way, has_tiers, number):
     async def other_history(lab):
         await live(lab, rng, rng.randint(3, 9))
         assert not await problems(lab)
-        seen["store"] = dict(lab.store.objects)
+        seen["other disks"], seen["store"] = snapshots(lab), dict(lab.store.objects)
+
+    async def after_the_conflict(lab):
+        """The side that took the last step knows every step, and learns of the other side only by its conflict."""
+        assert OTHER_HISTORY in await problems(lab)
 
     async def kept_history(lab):
         await live(lab, rng, rng.randint(0, 4))
@@ -165,6 +169,7 @@ def test_a_healthy_cluster_equals_its_restore(way, has_tiers, number):
         TieredCluster(SETTINGS).run(until_the_snapshots)
         run_from(seen["disks"], seen["store"], other_history)
         TieredCluster(SETTINGS).run(beside_the_copy)
+    run_from(seen["other disks"], dict(seen["both"]), after_the_conflict)
     with pytest.raises(BackupError, match="has two histories"):
         restored(seen["both"])
     for objects, expected in (seen["cured"], seen["later"]):
