@@ -65,7 +65,7 @@ format: $(VENV)/development
 
 ## regenerate the pages about commands, settings, APIs and the Python client
 docs: $(VENV)/development
-	$(BIN)/python docs/generate.py
+	$(BIN)/python -m docs.generate
 
 ## remove the virtual environment and test artifacts
 clean:
@@ -149,13 +149,13 @@ chaos-smoke: $(VENV)/development
 
 ## test with clients in other languages, Kafka's tools, Streams and Connect; installs what it needs
 interop: $(VENV)/development
-	tests/interop/install.sh
+	tests/interop/install.sh --all
 	$(BIN)/pytest -n 3 --dist loadfile --durations 10 $(if $(PICK),-m '$(PICK)') tests/interop
 
 ## take all clients through the states in which we differ from Apache Kafka, and compare
 same-faults: $(VENV)/development
-	tests/interop/install.sh
-	$(BIN)/pytest -m long tests/interop/test_same_faults.py
+	tests/interop/install.sh --all
+	$(BIN)/pytest -m long tests/interop/test_same_faults.py tests/interop/test_forgotten_producers.py
 
 ## docker-compose: three containers, one killed under load; Testcontainers; PICK=java COMPILED=1
 compose: $(VENV)/development

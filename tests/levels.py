@@ -55,6 +55,7 @@ _ON_ALL_CORES = "{pytest} -n auto --dist worksteal"
 #: A test of real nodes waits for about half of its time, and the tests of a file share a cluster.
 _BY_FILE = "{pytest} -n 3 --dist loadfile --no-loadscope-reorder"
 _WITH_CLIENTS = f"tests/interop/install.sh && {_BY_FILE}"
+_WITH_ALL_CLIENTS = f"tests/interop/install.sh --all && {_BY_FILE}"
 
 _UNTIMED_UNITS = _in(
     "unit",
@@ -78,7 +79,7 @@ _OLDER_UPGRADES = tuple(
 _MAIN_E2E = _in(
     "e2e",
     """test_slow_nodes.py test_upgrade.py test_every_file.py test_certificate_renewal.py test_shared_quota.py
-    test_format9.py test_generated_stubs.py
+    test_features_together.py::test_all_features test_format9.py test_generated_stubs.py
     test_several_brokers.py::test_a_dead_or_unmounted_disk_stops_only_its_own_roles_until_it_is_back_or_replaced
     test_store_and_backup.py::test_a_restore_names_missing_records
     test_failover.py::test_a_paused_leader_acknowledges_nothing_and_truncates_its_divergent_log
@@ -103,6 +104,7 @@ _EACH_CLIENT = _in(
     test_consumer_protocol.py::test_nothing_is_lost_when_the_coordinator_is_killed
     test_exactly_once.py::test_each_record_is_copied_once_when_brokers_and_copiers_are_killed[java]""",
 )
+_STEADY_SENDS = _in("interop", "test_same_faults.py::test_steady_sends_recover_as_with_kafka")
 _OTHER_BUILDS = tuple(
     f"tests/package/test_installed.py::{name}"
     for name in (
@@ -141,6 +143,7 @@ PIECES = (
         may_skip=False,
     ),
     Piece("tools-e2e", ALL, _BY_FILE, _TOOLS_E2E, packages=("curl", "postgresql"), needs_root=True),
+    Piece("feature-pairs", ALL, tests=_in("e2e", "test_features_together.py")),
     Piece("other-e2e", ALL, _BY_FILE, ("tests/e2e",), packages=("curl", "iptables", "prometheus"), needs_root=True),
     Piece(
         "last-release",
@@ -155,9 +158,11 @@ PIECES = (
     Piece("console", ALL, "make console", ("tests/console",), packages=("chromium",)),
     Piece("chaos-smoke", GATE, tests=("tests/chaos",), mark="smoke", **_CHAOS),
     Piece("chaos", ALL, tests=("tests/chaos",), **_CHAOS),
+    Piece("idle-producers", ALL, _WITH_ALL_CLIENTS, _in("interop", "test_forgotten_producers.py"), "long", **_CLIENTS),
     Piece("each-client", GATE, _WITH_CLIENTS, _EACH_CLIENT, **_CLIENTS),
-    Piece("same-faults", ALL, _WITH_CLIENTS, ("tests/interop/test_same_faults.py",), **_CLIENTS),
-    Piece("long-interop", ALL, _WITH_CLIENTS, ("tests/interop",), mark="long", **_CLIENTS),
+    Piece("steady-sends", ALL, _WITH_ALL_CLIENTS, _STEADY_SENDS, **_CLIENTS),
+    Piece("same-faults", ALL, _WITH_ALL_CLIENTS, ("tests/interop/test_same_faults.py",), **_CLIENTS),
+    Piece("long-interop", ALL, _WITH_ALL_CLIENTS, ("tests/interop",), mark="long", **_CLIENTS),
     Piece("interop", ALL, _WITH_CLIENTS, ("tests/interop",), **_CLIENTS),
     Piece("other-builds", ALL, tests=_OTHER_BUILDS),
     Piece("package", GATE, tests=("tests/package",)),

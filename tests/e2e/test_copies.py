@@ -238,10 +238,10 @@ def reject_a_job(lab):
     wait_for(lambda: lab.run("consume dlq.jobs --until end --json") or None, "a dead letter")
 
 
-async def point_ms(store):
+async def point_ms(store, cluster=None):
     bucket = open_bucket(parse_store_url(store.as_uri()), 15_000)
     try:
-        contents = await read_contents(bucket, await find_cluster(bucket, None), Progress())
+        contents = await read_contents(bucket, await find_cluster(bucket, cluster), Progress())
     except (BackupError, StoreError):
         return 0
     return contents.point.taken_ms if contents.point and not contents.damage else 0

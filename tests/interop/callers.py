@@ -10,7 +10,8 @@ NAME is the program's topic, its group and its transactional id.
     administer  lists the topics and the brokers
     miss        writes to a topic that does not exist, with the producer of `produce`
 
-With the variable ONE_RETRY, the producer of `produce` is idempotent, and retries only once if its client can count.
+With the variable IDEMPOTENT, the producer of `produce` is idempotent. With ONE_RETRY as well, that producer retries
+only once, if its client has such a setting.
 """
 
 import json
@@ -24,16 +25,33 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
+from tests.interop.clients import CLIENTS
 from tests.interop.jvm import JAVA, TOOLS
 from tests.interop.python_callers import CALLERS
 
+_OLDER = TOOLS / "older"
+_PYTHON = (sys.executable, "-m", "tests.interop.python_callers")
 COMMANDS = {
     "java": (*JAVA, "Caller"),
     "kafkajs": ("node", str(Path(__file__).parent / "js" / "caller.js")),
     "franz-go": (str(TOOLS / "go" / "franzcaller"),),
     "sarama": (str(TOOLS / "go" / "saramacaller"),),
-    **{name: (sys.executable, "-m", "tests.interop.python_callers", name) for name in CALLERS},
+    **{name: (*_PYTHON, name) for name in CALLERS},
 }
+#: The clients that only `install.sh --all` installs: Platformatic, and releases that are about two years old.
+MORE_COMMANDS = {
+    "platformatic": (str(TOOLS / "node" / "bin" / "node"), str(TOOLS / "platformatic" / "caller.mjs")),
+    "older-java": (*JAVA[:-1], f"{_OLDER}/java/*:{_OLDER}/java/classes", "Caller"),
+    "older-franz-go": (str(_OLDER / "go" / "franzcaller"),),
+    "older-sarama": (str(_OLDER / "go" / "saramacaller"),),
+    **{
+        f"older-{name}": ("env", f"PYTHONPATH={_OLDER}/python", *_PYTHON, name)
+        for name in ("confluent-kafka", "kafka-python")
+    },
+}
+ALL_COMMANDS = COMMANDS | MORE_COMMANDS
+#: The clients whose producer outlives a call.
+PRODUCERS = tuple(name for name in ALL_COMMANDS if name != "kcat")
 CALLS = ("produce", "consume", "transact", "administer")
 _PAUSE_S = 0.5
 
@@ -43,10 +61,19 @@ class Result(NamedTuple):
     error: str | None
 
 
+def missing_client(client):
+    """Return why the client cannot run, or None."""
+    if client in COMMANDS:
+        return CLIENTS[client].missing()
+    return (
+        None if (TOOLS / "all.installed").exists() else f"{client} is not installed: run tests/interop/install.sh --all"
+    )
+
+
 def start_program(client, bootstrap, name, errors, **variables):
     variables |= {"NODE_PATH": str(TOOLS / "js" / "node_modules"), "KAFKAJS_NO_PARTITIONER_WARNING": "1"}
     return subprocess.Popen(
-        [*COMMANDS[client], bootstrap, name],
+        [*ALL_COMMANDS[client], bootstrap, name],
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         stderr=errors,
@@ -59,6 +86,8 @@ def start_program(client, bootstrap, name, errors, **variables):
 
 class Caller:
     """Repeats each of `CALLS` until `stop`."""
+
+    calls = CALLS
 
     def __init__(self, client: str, bootstrap: str, name: str, log: Path) -> None:
         with log.open("ab") as errors:

@@ -8,8 +8,9 @@ from contextlib import ExitStack
 from typing import NamedTuple
 
 from cluster.wire.messages.transactions import TXN_OFFSET_COMMIT
-from tests.interop.callers import CALLS, Caller
+from tests.interop.callers import Caller
 from tests.interop.slow_network import slow_network
+from tests.interop.steady_sends import SteadySender
 from tests.interop.twin_cluster import CONTROLLER, FIRST, NODES, SECOND, TwinCluster
 
 #: From the best to the worst: no call fails; none fails, but none ends while the state lasts; a call fails; the calls
@@ -65,7 +66,11 @@ class Outcome(NamedTuple):
 
 
 def go_through(
-    cluster: TwinCluster, state: State, clients: Iterable[str], expected: Mapping[str, str] | None = None
+    cluster: TwinCluster,
+    state: State,
+    clients: Iterable[str],
+    expected: Mapping[str, str] | None = None,
+    program: type[Caller | SteadySender] = Caller,
 ) -> dict[str, Outcome]:
     """Return the outcome of each "CLIENT CALL".
 
@@ -82,9 +87,9 @@ def go_through(
             bootstrap, delays_s = network.bootstrap, network.request_delays_s
         callers = {}
         for client, name in names.items():
-            callers[client] = Caller(client, bootstrap, name, cluster.directory / f"{name}.errors")
+            callers[client] = program(client, bootstrap, name, cluster.directory / f"{name}.errors")
             stack.callback(callers[client].stop)
-        calls = {f"{client} {call}": (caller, call) for client, caller in callers.items() for call in CALLS}
+        calls = {f"{client} {call}": (caller, call) for client, caller in callers.items() for call in program.calls}
 
         def without_success(awaited: Collection[str], recording_s: float) -> set[str]:
             """Wait for one more success of the calls with an `awaited` outcome. Return all calls without one."""
@@ -103,7 +108,7 @@ def go_through(
         delays_s[TXN_OFFSET_COMMIT.key] = state.offsets_delay_s
         state.enter(cluster)
         time.sleep(state.settle_s)
-        for caller in callers.values() if state.misses else ():
+        for caller in callers.values() if state.misses and program is Caller else ():
             caller.begin("miss")
         waiting = without_success(OUTCOMES[:1], 20)
         delays_s.clear()

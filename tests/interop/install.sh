@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the clients of other languages, Kafka's own tools, the hosts of Python programs and SeaweedFS into .tools/.
-# Skips what is up to date.
+# Skips what is up to date. --all adds Platformatic, older releases of the clients, applications and grpcurl.
 # Needs a JDK with Maven, Go, Node.js and micromamba; kcat comes from apt when root runs this.
 # BLUMFELD_INTEROP_KAFKA=3.9.1 adds that version of Apache Kafka, which the tests then run as their nodes.
 set -euo pipefail
@@ -9,6 +9,7 @@ SOURCES=$PWD
 TOOLS=$(cd ../.. && pwd)/.tools
 PIP=$TOOLS/../.venv/bin/pip
 SEAWEEDFS=seaweedfs=4.18
+NODE=nodejs=22.22
 # Maven and javac end before the optimizing compiler pays off.
 export JAVA_TOOL_OPTIONS="-XX:TieredStopAtLevel=1 ${JAVA_TOOL_OPTIONS:-}"
 
@@ -58,10 +59,13 @@ kafka_store() {
     -DoutputDirectory="$TOOLS/kafka-tiered"
 }
 
-seaweedfs() {
-  rm -rf "$TOOLS/seaweedfs" &&
-    micromamba create --yes --quiet --prefix "$TOOLS/seaweedfs" --override-channels --channel conda-forge "$SEAWEEDFS"
+# from_conda_forge FOLDER PACKAGE...
+from_conda_forge() {
+  rm -rf "${TOOLS:?}/$1" &&
+    micromamba create --yes --quiet --prefix "$TOOLS/$1" --override-channels --channel conda-forge "${@:2}"
 }
+
+seaweedfs() { from_conda_forge seaweedfs "$SEAWEEDFS"; }
 
 go_clients() {
   # The flags leave out inlining and debug information, which take a third of the time of the build.
@@ -76,6 +80,37 @@ js_client() {
 
 python_hosts() {
   rm -rf "$TOOLS/hosts" && "$PIP" install --target "$TOOLS/hosts" -r "$SOURCES/hosts/requirements.txt"
+}
+
+older_java() {
+  local folder=$TOOLS/older/java
+  rm -rf "$folder" &&
+    mvn -q -B -f "$SOURCES/java/older.xml" dependency:copy-dependencies -DoutputDirectory="$folder" &&
+    javac -d "$folder/classes" -cp "$folder/*" "$SOURCES/java/Caller.java"
+}
+
+older_go() {
+  cd "$SOURCES/go" && GOGC=400 GOFLAGS="${GOFLAGS:-} $(cat flags)" go build -modfile=older.mod -o "$TOOLS/older/go/" \
+    ./franzcaller ./saramacaller
+}
+
+older_python() {
+  rm -rf "$TOOLS/older/python" && "$PIP" install --target "$TOOLS/older/python" -r "$SOURCES/older-requirements.txt"
+}
+
+newer_node() { from_conda_forge node "$NODE"; }
+
+grpcurl() { from_conda_forge grpcurl grpcurl jq; }
+
+# npm_project NAME: copies the directory NAME, because Node.js looks for a module's imports beside the module.
+npm_project() {
+  rm -rf "${TOOLS:?}/$1" && cp -r "$SOURCES/$1" "$TOOLS/$1" && cd "$TOOLS/$1" && npm ci --no-audit --no-fund
+}
+
+platformatic() { npm_project platformatic; }
+
+applications() {
+  npm_project applications && "$PIP" install --no-deps --target python -r requirements.txt
 }
 
 kcat_package() {
@@ -110,6 +145,16 @@ for job in "${RUNNING[@]}"; do
 done
 if [ -n "${BLUMFELD_INTEROP_KAFKA:-}" ]; then
   install "kafka-$BLUMFELD_INTEROP_KAFKA" other_kafka mvn java/pom.xml || FAILED=1
+fi
+if [ "${1:-}" = --all ]; then
+  install older-java older_java mvn java/older.xml java/Caller.java &&
+    install older-go older_go go go/flags go/older.mod go/older.sum go/*/*.go &&
+    install older-python older_python "$PIP" older-requirements.txt &&
+    install node newer_node micromamba <(echo "$NODE") &&
+    install grpcurl grpcurl micromamba /dev/null &&
+    install platformatic platformatic npm platformatic/* &&
+    install applications applications npm applications/*.* &&
+    touch "$TOOLS/all.installed" || FAILED=1
 fi
 
 # In CI a missing client would go unnoticed, so fail.

@@ -15,13 +15,14 @@ from aiokafka.admin import AIOKafkaAdminClient
 from confluent_kafka.admin import AdminClient
 
 _TIMEOUT_S = 60
-_ONE_RETRY = "ONE_RETRY" in os.environ
+_IS_IDEMPOTENT = "IDEMPOTENT" in os.environ
+_RETRIES = {"retries": 1} if "ONE_RETRY" in os.environ else {}
 
 
 class Confluent:
     def __init__(self, bootstrap, name):
         self._name, self._settings = name, {"bootstrap.servers": bootstrap, "log_level": 0}
-        writing = {"enable.idempotence": True, "retries": 1} if _ONE_RETRY else {}
+        writing = {"enable.idempotence": True, **_RETRIES} if _IS_IDEMPOTENT else {}
         self._producer, self._admin = confluent_kafka.Producer(self._settings | writing), AdminClient(self._settings)
         reading = {**self._settings, "auto.offset.reset": "earliest", "enable.auto.commit": False}
         self._consumer = confluent_kafka.Consumer({**reading, "group.id": name})
@@ -65,7 +66,7 @@ class Confluent:
 class KafkaPython:
     def __init__(self, bootstrap, name):
         self._name, self._settings = name, {"bootstrap_servers": bootstrap.split(",")}
-        writing = {"enable_idempotence": True, "retries": 1} if _ONE_RETRY else {}
+        writing = {"enable_idempotence": True, **_RETRIES} if _IS_IDEMPOTENT else {}
         self._producer = kafka.KafkaProducer(**self._settings, **writing)
         self._admin = kafka.KafkaAdminClient(**self._settings)
         self._consumer = kafka.KafkaConsumer(
@@ -112,7 +113,7 @@ class Aiokafka:
         threading.Thread(target=self.loop.run_forever, daemon=True).start()
 
     async def _start(self):
-        self._producer = aiokafka.AIOKafkaProducer(**self._settings, acks="all", enable_idempotence=_ONE_RETRY)
+        self._producer = aiokafka.AIOKafkaProducer(**self._settings, acks="all", enable_idempotence=_IS_IDEMPOTENT)
         self._admin = AIOKafkaAdminClient(**self._settings)
         self._consumer = aiokafka.AIOKafkaConsumer(
             self._name, **self._settings, group_id=self._name, auto_offset_reset="earliest", enable_auto_commit=False

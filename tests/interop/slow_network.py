@@ -1,11 +1,12 @@
 """A proxy that adds latency and limits bandwidth between one client and a cluster.
 
-Clients connect to the brokers' advertised addresses, so the proxy rewrites Metadata and FindCoordinator responses to
+Clients connect to the brokers' advertised addresses, so the proxy rewrites the responses that contain an address to
 name its own ports.
 """
 
 import asyncio
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -13,6 +14,7 @@ from cluster.wire.headers import decode_correlation_id, decode_response, encode_
 from cluster.wire.messages.groups import FIND_COORDINATOR, FindCoordinatorResponse
 from cluster.wire.messages.list_offsets import LIST_OFFSETS, ListOffsetsResponse
 from cluster.wire.messages.metadata import METADATA, MetadataResponse
+from cluster.wire.messages.produce import PRODUCE, ProduceResponse
 from cluster.wire.requests import decode_request_header
 
 _SIZE_BYTES = 4
@@ -36,6 +38,8 @@ class SlowNetwork:
         self.request_delays_s: dict[int, float] = {}
         #: The next response to ListOffsets gets this error, and arrives together with the response behind it.
         self.list_offsets_error: int | None = None
+        #: For each response to Produce: its time, and whether any partition has an error.
+        self.produce_responses: list[tuple[float, bool]] = []
 
     @property
     def bootstrap(self) -> str:
@@ -67,7 +71,11 @@ class SlowNetwork:
         await asyncio.gather(*tasks, return_exceptions=True)
 
     async def _relay(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, port: int) -> None:
-        broker_reader, broker_writer = await asyncio.open_connection("127.0.0.1", port)
+        try:
+            broker_reader, broker_writer = await asyncio.open_connection("127.0.0.1", port)
+        except OSError:
+            writer.close()
+            return
         #: Correlation id -> (API key, version) for the requests in flight.
         in_flight: dict[int, tuple[int, int]] = {}
         ways = [
@@ -90,7 +98,7 @@ class SlowNetwork:
             frame = await _read_frame(reader)
             header = decode_request_header(frame)
             await asyncio.sleep(self.request_delays_s.get(header.api_key, 0))
-            if header.api_key in (METADATA.key, FIND_COORDINATOR.key, LIST_OFFSETS.key):
+            if header.api_key in (METADATA.key, FIND_COORDINATOR.key, LIST_OFFSETS.key, PRODUCE.key):
                 in_flight[header.correlation_id] = (header.api_key, header.api_version)
             await self._drip(len(frame).to_bytes(_SIZE_BYTES, "big") + frame, writer)
 
@@ -111,6 +119,13 @@ class SlowNetwork:
                 for coordinator in found.coordinators:
                     coordinator.port = self._relayed.get(coordinator.port, coordinator.port)
                 await self._drip(b"".join(encode_response(found, version, decode_correlation_id(frame))), writer)
+            elif api_key == PRODUCE.key:
+                written = decode_response(ProduceResponse, version, frame)
+                for endpoint in written.node_endpoints:
+                    endpoint.port = self._relayed[endpoint.port]
+                has_error = any(each.error_code for topic in written.responses for each in topic.partition_responses)
+                self.produce_responses.append((time.monotonic(), has_error))
+                await self._drip(b"".join(encode_response(written, version, decode_correlation_id(frame))), writer)
             elif api_key == LIST_OFFSETS.key and self.list_offsets_error is not None:
                 offsets = decode_response(ListOffsetsResponse, version, frame)
                 offsets.topics[0].partitions[0].error_code, self.list_offsets_error = self.list_offsets_error, None

@@ -1,6 +1,7 @@
-"""An idempotent producer with a single retry goes on after its partition has forgotten it, as with Apache Kafka."""
+"""An idempotent producer continues after its partition has forgotten it, as with Apache Kafka."""
 
 import json
+import time
 from contextlib import contextmanager
 
 import pytest
@@ -8,8 +9,7 @@ import pytest
 from blumfeld import TopicPartition
 from blumfeld.sync import Admin
 from tests.e2e.harness import read_all, running_cluster, wait_for
-from tests.interop.callers import COMMANDS, start_program
-from tests.interop.clients import CLIENTS
+from tests.interop.callers import MORE_COMMANDS, PRODUCERS, missing_client, start_program
 from tests.interop.runs import need
 
 SETTINGS = {"producer.id.expiration.ms": "2000", "producer.id.expiration.check.interval.ms": "100"}
@@ -28,14 +28,18 @@ def admin(cluster):
 
 
 @contextmanager
-def calling(cluster, client, topic):
-    def call(name):
-        program.stdin.write(f"{name}\n".encode())
-        assert json.loads(program.stdout.readline()) == {"call": name, "error": None}
+def calling(cluster, client, topic, **variables):
+    def call(name, count=1):
+        """Begin `count` overlapping calls, which must all succeed."""
+        for _ in range(count):
+            program.stdin.write(f"{name}\n".encode())
+            time.sleep(0.001)
+        errors = [json.loads(program.stdout.readline())["error"] for _ in range(count)]
+        assert set(errors) == {None}
 
-    need(CLIENTS[client].missing())
+    need(missing_client(client))
     cluster.create_topic(topic, partitions=2, replicas=1)
-    with start_program(client, cluster.bootstrap, topic, None, ONE_RETRY="1") as program:
+    with start_program(client, cluster.bootstrap, topic, None, IDEMPOTENT="1", **variables) as program:
         try:
             yield call
         finally:
@@ -47,12 +51,14 @@ def wait_for_expiry(admin, topic):
     wait_for(lambda: not any(admin.describe_producers(partitions).values()) or None, "the producer's expiry")
 
 
-@pytest.mark.parametrize("client", [each for each in COMMANDS if each != "kcat"])
+@pytest.mark.parametrize(
+    "client", [pytest.param(each, marks=[pytest.mark.long] * (each in MORE_COMMANDS)) for each in PRODUCERS]
+)
 def test_a_producer_goes_on_after_its_expiry_and_the_deletion_of_its_records(cluster, admin, client):
     def offsets():
         return [[offset for offset, _ in each] for each in read_all(cluster.bootstrap, client, 2).values()]
 
-    with calling(cluster, client, client) as call:
+    with calling(cluster, client, client, ONE_RETRY="1") as call:
         call("produce")
         wait_for_expiry(admin, client)
         call("produce")
@@ -62,8 +68,20 @@ def test_a_producer_goes_on_after_its_expiry_and_the_deletion_of_its_records(clu
         assert offsets() == [[2]] * 2
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("client", PRODUCERS)
+def test_bursts_after_idle_periods_are_stored_once(cluster, admin, client):
+    topic, bursts, size = f"bursts-{client}", 5, 200
+    with calling(cluster, client, topic) as call:
+        call("produce")
+        for _ in range(bursts):
+            wait_for_expiry(admin, topic)
+            call("produce", size)
+    assert [len(each) for each in read_all(cluster.bootstrap, topic, 2).values()] == [1 + bursts * size] * 2
+
+
 def test_kafkajs_loses_no_concurrent_send_when_one_partition_of_a_request_has_forgotten_it(cluster, admin):
-    with calling(cluster, "kafkajs", "concurrent") as call:
+    with calling(cluster, "kafkajs", "concurrent", ONE_RETRY="1") as call:
         call("produce")
         wait_for_expiry(admin, "concurrent")
         call("overlap")

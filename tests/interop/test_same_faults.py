@@ -1,7 +1,7 @@
 """No call of any client fails, waits or breaks only with Blumfeld, in the states in which it differs from Apache Kafka.
 
-Kafka's outcomes are recorded in kafka_outcomes.json. `python -m tests.interop.test_same_faults [STATE...]` runs Kafka
-again, and keeps the worse outcome of each call, because clients choose their brokers at random.
+Kafka's outcomes are recorded in kafka_outcomes.json. `python -m tests.interop.test_same_faults [STATE...] [CLIENT...]`
+runs Kafka again, and keeps the worse outcome of each call, because clients choose their brokers at random.
 """
 
 import json
@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.interop.callers import COMMANDS
-from tests.interop.clients import CLIENTS
+from tests.interop.callers import ALL_COMMANDS, PRODUCERS, Caller, missing_client
 from tests.interop.fault_states import OUTCOMES, STATES, go_through
 from tests.interop.runs import need
+from tests.interop.steady_sends import SteadySender
 from tests.interop.twin_cluster import running_twin_cluster
 
 RECORDED = Path(__file__).with_name("kafka_outcomes.json")
@@ -22,6 +22,8 @@ RECORDED = Path(__file__).with_name("kafka_outcomes.json")
 SAMPLE = {"offsets are late": ("kafkajs", "confluent-kafka"), "the controller is down": ("kafkajs", "kafka-python")}
 #: The known cost of sending clients away; docs/protocol.md explains it.
 ACCEPTED = {"a broker is cut off": {"kcat consume": "fails", "kcat transact": "fails"}}
+#: Late offsets do not concern a plain producer.
+STATES_OF_SENDS = [name for name, state in STATES.items() if not state.offsets_delay_s]
 
 
 @pytest.fixture(scope="module")
@@ -30,12 +32,12 @@ def cluster(tmp_path_factory):
         yield running
 
 
-def worse_than_kafka(cluster, state, clients):
+def worse_than_kafka(cluster, state, clients, program=Caller):
     """Return the calls whose outcome is worse than with Kafka."""
     for client in clients:
-        need(CLIENTS[client].missing())
+        need(missing_client(client))
     expected = json.loads(RECORDED.read_text())[state] | ACCEPTED.get(state, {})
-    outcomes = go_through(cluster, STATES[state], clients, expected)
+    outcomes = go_through(cluster, STATES[state], clients, expected, program)
     return {key: each for key, each in outcomes.items() if OUTCOMES.index(each.name) > OUTCOMES.index(expected[key])}
 
 
@@ -44,28 +46,43 @@ def test_no_call_of_the_sample_fares_worse_than_with_kafka(cluster, state):
     assert worse_than_kafka(cluster, state, SAMPLE[state]) == {}
 
 
+def always_worse_than_kafka(cluster, state, clients, program):
+    """A request that is under way when its broker goes fails by chance, so a difference must show in three runs."""
+    worse = worse_than_kafka(cluster, state, clients, program)
+    for _ in range(2):
+        if worse:
+            again = worse_than_kafka(cluster, state, sorted({key.split()[0] for key in worse}), program)
+            worse = {key: each for key, each in again.items() if key in worse}
+    return worse
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("state", STATES)
 def test_no_call_always_fares_worse_than_with_kafka(cluster, state):
-    """A request that is under way when its broker goes fails by chance, so a difference must show in three runs."""
-    worse = worse_than_kafka(cluster, state, COMMANDS)
-    for _ in range(2):
-        if worse:
-            again = worse_than_kafka(cluster, state, sorted({key.split()[0] for key in worse}))
-            worse = {key: each for key, each in again.items() if key in worse}
-    assert worse == {}
+    assert always_worse_than_kafka(cluster, state, ALL_COMMANDS, Caller) == {}
 
 
-def record(names):
+@pytest.mark.long
+@pytest.mark.parametrize("state", STATES_OF_SENDS)
+def test_steady_sends_recover_as_with_kafka(cluster, state):
+    assert always_worse_than_kafka(cluster, state, PRODUCERS, SteadySender) == {}
+
+
+def record(states, clients):
     recorded = json.loads(RECORDED.read_text()) if RECORDED.exists() else {}
+    runs = [(state, Caller, ALL_COMMANDS) for state in states]
+    runs += [(state, SteadySender, PRODUCERS) for state in states if state in STATES_OF_SENDS]
     with tempfile.TemporaryDirectory() as directory, running_twin_cluster(Path(directory), is_kafka=True) as kafka:
-        for name in names:
-            known = recorded.setdefault(name, {})
-            for key, outcome in go_through(kafka, STATES[name], COMMANDS).items():
+        for state, program, its_clients in runs:
+            known, chosen = recorded.setdefault(state, {}), [each for each in its_clients if each in clients]
+            for key, outcome in go_through(kafka, STATES[state], chosen, program=program).items():
                 known[key] = max(outcome.name, known.get(key, OUTCOMES[0]), key=OUTCOMES.index)
-                print(f"{name}: {key} {outcome.name}", *outcome.errors, flush=True)
+                print(f"{state}: {key} {outcome.name}", *outcome.errors, flush=True)
             RECORDED.write_text(json.dumps(recorded, indent=1) + "\n")
 
 
 if __name__ == "__main__":
-    record(sys.argv[1:] or STATES)
+    names = set(sys.argv[1:])
+    if unknown := names.difference(STATES, ALL_COMMANDS):
+        sys.exit(f"no such state or client: {', '.join(unknown)}")
+    record(names & STATES.keys() or STATES, names & ALL_COMMANDS.keys() or ALL_COMMANDS)

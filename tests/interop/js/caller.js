@@ -8,7 +8,7 @@ const { Kafka, logLevel } = require('kafkajs')
 const [bootstrap, name] = process.argv.slice(2)
 // The default of one second for a connection is too short for a busy machine.
 const kafka = new Kafka({ brokers: bootstrap.split(','), logLevel: logLevel.NOTHING, connectionTimeout: 10000 })
-const writing = process.env.ONE_RETRY ? { idempotent: true, retry: { retries: 1 } } : {}
+const writing = { idempotent: 'IDEMPOTENT' in process.env, ...('ONE_RETRY' in process.env && { retry: { retries: 1 } }) }
 const [producer, consumer, admin] = [kafka.producer(writing), kafka.consumer({ groupId: name }), kafka.admin()]
 let job = null
 let waiting = null

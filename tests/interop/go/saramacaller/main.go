@@ -67,8 +67,11 @@ func commit(job sarama.SyncProducer, name string) error {
 func main() {
 	servers, name := strings.Split(os.Args[1], ","), os.Args[2]
 	writing := config("")
+	if os.Getenv("IDEMPOTENT") != "" {
+		writing.Producer.Idempotent, writing.Net.MaxOpenRequests = true, 1
+	}
 	if os.Getenv("ONE_RETRY") != "" {
-		writing.Producer.Idempotent, writing.Producer.Retry.Max, writing.Net.MaxOpenRequests = true, 1, 1
+		writing.Producer.Retry.Max = 1
 	}
 	producer := lines.Must(sarama.NewSyncProducer(servers, writing))
 	admin := lines.Must(sarama.NewClusterAdmin(servers, config("")))
