@@ -14,6 +14,7 @@ nav:
   - README.md
   - Using:
       - docs/tutorial.md
+      - docs/clients.md
       - examples/README.md
       - docs/client.md
       - docs/queues.md
