@@ -2,23 +2,16 @@
 
 from typing import Final
 
-#: Another default would delete or refuse records, so a copy always sets these keys.
-ALWAYS_SET: Final = (
-    "cleanup.policy",
-    "delete.retention.ms",
-    "max.message.bytes",
-    "message.timestamp.type",
-    "retention.bytes",
-    "retention.ms",
-)
-#: A copy sets these keys if its default differs.
-KEPT_EQUAL: Final = (
-    "compression.type",
-    "max.compaction.lag.ms",
-    "message.timestamp.after.max.ms",
-    "message.timestamp.before.max.ms",
-    "min.compaction.lag.ms",
-)
-#: A copy sets these keys if its default is less safe.
-FLUSHING: Final = ("flush.messages", "flush.ms")
-DURABILITY: Final = (*FLUSHING, "min.insync.replicas", "unclean.leader.election.enable")
+from cluster.config.keys import TOPIC_KEYS
+from cluster.config.policies import Copy, Own
+
+
+def _keys(copy: Copy) -> tuple[str, ...]:
+    return tuple(name for name, key in TOPIC_KEYS.items() if key.copy is copy)
+
+
+ALWAYS_SET: Final = _keys(Copy.ALWAYS)
+KEPT_EQUAL: Final = _keys(Copy.IF_DIFFERENT)
+DURABILITY: Final = _keys(Copy.IF_LESS_SAFE)
+#: The other keys of `DURABILITY` have their defaults in the metadata.
+FLUSHING: Final = tuple(name for name in DURABILITY if TOPIC_KEYS[name].differing is Own.STORAGE)

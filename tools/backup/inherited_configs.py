@@ -4,14 +4,17 @@ from collections.abc import Callable, Mapping
 from math import inf
 from typing import Final
 
-from cluster.config.inherited_keys import ALWAYS_SET, DURABILITY, FLUSHING, KEPT_EQUAL
+from cluster.config.inherited_keys import ALWAYS_SET, DURABILITY, KEPT_EQUAL
+from cluster.config.keys import TOPIC_KEYS
+from cluster.config.policies import Safer
 
 #: Maps a value to a number that is higher if records are safer.
-_SAFETY: Final[Mapping[str, Callable[[str], float]]] = {
-    **dict.fromkeys(("delete.retention.ms", "min.compaction.lag.ms", "min.insync.replicas"), int),
-    **dict.fromkeys(FLUSHING, lambda text: -int(text)),
-    **dict.fromkeys(("retention.bytes", "retention.ms"), lambda text: inf if int(text) < 0 else int(text)),
-    "unclean.leader.election.enable": lambda text: text.strip().lower() != "true",
+_SAFETY: Final[Mapping[Safer, Callable[[str], float]]] = {
+    Safer.LARGER: int,
+    Safer.SMALLER: lambda text: -int(text),
+    Safer.LARGER_LIMIT: lambda text: inf if int(text) < 0 else int(text),
+    Safer.FALSE: lambda text: text.strip().lower() != "true",
+    Safer.NEITHER: lambda _: 0,
 }
 
 
@@ -28,6 +31,8 @@ def configs_to_set(inherited: Mapping[str, str], defaults: Mapping[str, str]) ->
 
 def is_less_safe(key: str, value: str, original: str) -> bool:
     """Return whether `value` can lose or remove records that `original` keeps."""
-    if key == "cleanup.policy":
-        return any(policy in value and policy not in original for policy in ("compact", "delete"))
-    return key in _SAFETY and _SAFETY[key](value) < _SAFETY[key](original)
+    if (declared := TOPIC_KEYS.get(key)) is None:
+        return False
+    if declared.safer is Safer.FEWER_ELEMENTS:
+        return any(each in value and each not in original for each in declared.choices)
+    return _SAFETY[declared.safer](value) < _SAFETY[declared.safer](original)

@@ -1,13 +1,13 @@
 """Which value of a key holds if the brokers' files differ."""
 
 from dataclasses import replace
-from fnmatch import fnmatch
 
 import pytest
 
 from broker.agreement.settings import AgreedSettings
-from cluster.config.differences import AGREED_KEYS, OWN_KEYS, agreed_values_of
+from cluster.config.differences import agreed_values_of
 from cluster.config.keys import BROKER_KEYS
+from cluster.config.policies import Own
 from cluster.config.properties import BrokerProperties
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import ResourceType
@@ -22,15 +22,8 @@ def settings_of(own, *others):
     return settings
 
 
-def test_every_key_is_classified_once():
-    """For a new key, ask what a wrong value on one node does. See `cluster/config/differences.py`."""
-    groups = [list(AGREED_KEYS), *(patterns.split() for patterns in OWN_KEYS.values())]
-    counts = {
-        name: sum(any(fnmatch(name, pattern) for pattern in group) for group in groups) or key.inert
-        for name, key in BROKER_KEYS.items()
-    }
-    assert {name: count for name, count in counts.items() if count != 1} == {}
-    assert [each for group in groups for each in group if not any(fnmatch(name, each) for name in BROKER_KEYS)] == []
+def test_only_keys_without_effect_have_no_policy():
+    assert [name for name, key in BROKER_KEYS.items() if (key.differing is Own.UNUSED) != key.inert] == []
 
 
 @pytest.mark.parametrize(
