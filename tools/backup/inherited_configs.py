@@ -19,12 +19,12 @@ _SAFETY: Final[Mapping[Safer, Callable[[str], float]]] = {
 
 
 def configs_to_set(inherited: Mapping[str, str], defaults: Mapping[str, str]) -> dict[str, str]:
-    """`defaults` are the values that the copy would inherit."""
+    """`defaults` are the values that the copy would inherit. They lack the keys that its cluster does not know."""
     return {
         key: value
         for key, value in inherited.items()
         if key in ALWAYS_SET
-        or (key in KEPT_EQUAL and value != defaults[key])
+        or (key in KEPT_EQUAL and value != defaults.get(key, value))
         or (key in DURABILITY and is_less_safe(key, defaults[key], value))
     }
 
