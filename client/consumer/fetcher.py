@@ -8,7 +8,7 @@ Source: KIP-74 (soft limits), KIP-320 and KIP-595 (truncation), KIP-392 (nearest
 """
 
 from collections import deque
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
@@ -87,6 +87,8 @@ class _Partition:
         "generation",
         "high_watermark",
         "in_flight",
+        "is_automatic_reset",
+        "is_throttled",
         "last_epoch",
         "last_stable_offset",
         "lowest_position",
@@ -112,6 +114,8 @@ class _Partition:
         self.topic_id = ZERO_UUID
         #: The pending ListOffsets target: LATEST, EARLIEST, BY_DURATION or a timestamp.
         self.reset: int | None = None
+        #: Whether `reset` comes from auto.offset.reset, and not from a seek.
+        self.is_automatic_reset = False
         self.resolving = False
         #: True if the position must be looked up from the group's committed offset.
         self.needs_committed = False
@@ -120,6 +124,8 @@ class _Partition:
         self.last_epoch = NO_LEADER_EPOCH
         self.in_flight = False
         self.paused = False
+        #: Whether the last `take` had no room for the buffered records. The partition then counts as paused.
+        self.is_throttled = False
         self.retry_at_ms = 0
         #: An error that persists until the application seeks. A denial persists until it has been raised.
         self.error: KafkaError | None = None
@@ -134,12 +140,16 @@ class _Partition:
         self.position, self.reset = position, reset
         if position is not None and (self.lowest_position is None or position < self.lowest_position):
             self.lowest_position = position
-        self.resolving = self.needs_committed = False
+        self.resolving = self.needs_committed = self.is_automatic_reset = self.is_throttled = False
         self.buffer.clear()
         self.last_epoch = NO_LEADER_EPOCH
         self.in_flight = False
         self.retry_at_ms = 0
         self.error = None
+
+    @property
+    def is_active(self) -> bool:
+        return not self.paused and not self.is_throttled
 
     @property
     def buffered_bytes(self) -> int:
@@ -166,6 +176,8 @@ class Fetcher:
         self._has_raised_denial = False
         #: A partition moves to the end when it returns records, so that partitions are served round-robin.
         self._partitions: dict[TopicPartition, _Partition] = {}
+        #: Called with each position that auto.offset.reset has chosen.
+        self.on_reset: Callable[[TopicPartition, int], None] = lambda _partition, _offset: None
 
     # Calls from the application.
 
@@ -305,10 +317,14 @@ class Fetcher:
         state = self._partitions.get(partition)
         if state is None or not state.resolving or state.reset != target:
             return
+        is_automatic = state.is_automatic_reset
         if offset < 0:
             state.move(None, LATEST)
+            state.is_automatic_reset = is_automatic
         else:
             state.move(offset)
+            if is_automatic:
+                self.on_reset(partition, offset)
 
     def on_offset_failed(self, partition: TopicPartition, target: int, error: KafkaError, now_ms: int) -> None:
         state = self._partitions.get(partition)
@@ -324,7 +340,7 @@ class Fetcher:
     def fetchable(self, now_ms: int) -> list[tuple[TopicPartition, int | None]]:
         """Return (partition, preferred replica or None for the leader) for each partition that can be fetched now."""
         # The application does not take the data of paused partitions, so that data must not keep the others waiting.
-        buffered_bytes = sum(state.buffered_bytes for state in self._partitions.values() if not state.paused)
+        buffered_bytes = sum(state.buffered_bytes for state in self._partitions.values() if state.is_active)
         if buffered_bytes >= self._settings.fetch_max_bytes:
             return []
         fetchable = []
@@ -333,7 +349,7 @@ class Fetcher:
                 state.position is not None
                 and state.error is None
                 and not state.in_flight
-                and not state.paused
+                and state.is_active
                 and now_ms >= state.retry_at_ms
                 and state.buffered_bytes < max(1, self._settings.max_partition_fetch_bytes)
             ):
@@ -357,6 +373,7 @@ class Fetcher:
         else:
             # Every record of the new topic is later than the position, so `latest` must not skip it.
             state.move(None, EARLIEST)
+            state.is_automatic_reset = True
         return True
 
     def next_event_ms(self, now_ms: int) -> int | None:
@@ -430,9 +447,15 @@ class Fetcher:
                 stale_leaders.append(StaleLeader(partition, None))
         return stale_leaders
 
-    def take(self, records_max: int, topic_ids: dict[TopicPartition, Uuid] | None = None) -> list[ConsumerRecord]:
+    def take(
+        self,
+        records_max: int,
+        topic_ids: dict[TopicPartition, Uuid] | None = None,
+        room: Callable[[TopicPartition, int], int] | None = None,
+    ) -> list[ConsumerRecord]:
         """Return up to `records_max` records, in order within each partition. Note their topics in `topic_ids`.
 
+        `room` gets a partition and its position, and returns the most records to take from it.
         No batch is decompressed while the decoded ones have `DECODED_BYTES_MAX`, or fetch.max.bytes if that is less.
 
         Once a failed partition's buffered records have been returned, every call raises its KafkaError until the
@@ -446,8 +469,13 @@ class Fetcher:
                     state.error = None
         taken: list[ConsumerRecord] = []
         budget = DecodingBudget(max(1, min(DECODED_BYTES_MAX, self._settings.fetch_max_bytes)))
-        for state in self._partitions.values():
-            if state.paused:
+        limits: dict[TopicPartition, int] = {}
+        for partition, state in self._partitions.items():
+            state.is_throttled = False
+            if room is not None and state.buffer and state.position is not None and not state.paused:
+                limits[partition] = room(partition, state.position)
+                state.is_throttled = not limits[partition]
+            if state.paused or state.is_throttled:
                 continue
             if state.buffer:
                 budget.remaining_bytes -= state.buffer[0].decoded_bytes
@@ -455,8 +483,9 @@ class Fetcher:
                 self._has_raised_denial = state.error.code in _DENIALS
                 raise state.error
         for partition, state in list(self._partitions.items()):
-            if state.buffer and not state.paused and len(taken) < records_max:
-                records = self._take(partition, state, records_max - len(taken), budget)
+            if state.buffer and state.is_active and len(taken) < records_max:
+                count = min(records_max - len(taken), limits.get(partition, records_max))
+                records = self._take(partition, state, count, budget)
                 taken += records
                 if records and topic_ids is not None:
                     topic_ids[partition] = state.topic_id
@@ -579,6 +608,7 @@ class Fetcher:
 
     def _reset_position(self, partition: TopicPartition, state: _Partition, reason: str) -> None:
         state.move(None, self._settings.auto_offset_reset)
+        state.is_automatic_reset = True
         if self._settings.auto_offset_reset is None:
             state.error = ClientError(
                 ErrorCode.OFFSET_OUT_OF_RANGE,

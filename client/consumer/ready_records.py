@@ -72,10 +72,9 @@ class ReadyRecords:
         self.records.extendleft([record for record in reversed(self.in_hand) if id(record) not in left_out])
         self.in_hand = ()
 
-    def skip(self, record: ConsumerRecord[Any, Any]) -> None:
-        """Remove `record` if it is the next one."""
-        if self.records and self.records[0][:3] == record[:3]:
-            self.records.popleft()
+    def skip(self, record: ConsumerRecord[Any, Any]) -> ConsumerRecord | None:
+        """Remove `record` if it is the next one, and return it as it was stored."""
+        return self.records.popleft() if self.records and self.records[0][:3] == record[:3] else None
 
     def next_offsets(self) -> dict[TopicPartition, int]:
         """Return the offset of the first record of each partition that has any."""
@@ -85,10 +84,11 @@ class ReadyRecords:
         """Like `next_offsets`, for the records in hand."""
         return _first_offsets([record for record in self.in_hand if id(record) not in self._discarded])
 
-    def discard(self, is_discarded: Callable[[tuple[str, int]], bool]) -> None:
-        """Remove the records of some partitions."""
-        self.remove(is_discarded)
+    def discard(self, is_discarded: Callable[[tuple[str, int]], bool]) -> dict[TopicPartition, int]:
+        """Remove the records of some partitions. Return the first offset of each that was not in hand."""
+        removed = self.remove(is_discarded)
         self._discard_in_hand(lambda record: is_discarded(record[:2]))
+        return removed
 
     def finish_before(self, offsets: Mapping[tuple[str, int], int]) -> None:
         """Stop counting the records in hand that precede their partition's offset."""
@@ -98,7 +98,7 @@ class ReadyRecords:
         self._discarded = {id(each): each for each in self.in_hand if id(each) in self._discarded or is_discarded(each)}
 
     def remove(self, is_removed: Callable[[tuple[str, int]], bool]) -> dict[TopicPartition, int]:
-        """Like `discard`, but keep the records in hand. Return the first removed offset of each partition."""
+        """Like `discard`, but keep the records in hand."""
         # The application's thread takes from the other end meanwhile, so each record goes to one of the two threads.
         rest: deque[ConsumerRecord] = deque()
         with suppress(IndexError):

@@ -4,9 +4,11 @@ It is in C if that could be compiled. If the data looks malformed, `cluster.reco
 descriptive error. No I/O.
 """
 
-from typing import Final, Generic, NamedTuple
+from types import TracebackType
+from typing import Final, Generic, NamedTuple, Self
 
 from client.serializers import KeyT, ValueT
+from cluster.config.values import ConfigError
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from cluster.records.batch import BatchHeader, TimestampType
@@ -24,10 +26,18 @@ _NULL: Final = 1
 _NO_HEADERS: Final[Headers] = ()
 #: The decoded value of each single-byte zigzag varint.
 _ONE_BYTE_VARINTS: Final = tuple((byte >> 1) ^ -(byte & 1) for byte in range(0x80))
+_NOT_TRACKED: Final = (
+    "this record cannot be acknowledged: set acknowledgement.mode=explicit, and use the record that the consumer has "
+    "returned instead of a copy"
+)
 
 
 class ConsumerRecord(NamedTuple, Generic[KeyT, ValueT]):
-    """A consumed record. `key` and `value` are None if the producer sent null."""
+    """A consumed record. `key` and `value` are None if the producer sent null.
+
+    With acknowledgement.mode=explicit, a record is a context manager, for `with` or `async with`. It is accepted when
+    the block ends. If the block raises an exception, the record stays unacknowledged, and may be processed again.
+    """
 
     topic: str
     partition: int
@@ -40,6 +50,30 @@ class ConsumerRecord(NamedTuple, Generic[KeyT, ValueT]):
     headers: Headers
     #: The epoch of the leader that appended the record, or -1 if unknown.
     leader_epoch: int
+
+    def accept(self) -> None:
+        """Acknowledge exactly this record. It does not wait, and any thread may call it.
+
+        It has no effect if the partition was revoked, the consumer has gone back to this record, or the topic was
+        recreated. Raises ConfigError without acknowledgement.mode=explicit.
+        """
+        raise ConfigError(_NOT_TRACKED)
+
+    def __enter__(self) -> Self:
+        raise ConfigError(_NOT_TRACKED)
+
+    def __exit__(
+        self, exc_type: type[BaseException] | None, exc: BaseException | None, traceback: TracebackType | None
+    ) -> None:
+        raise ConfigError(_NOT_TRACKED)
+
+    async def __aenter__(self) -> Self:
+        return self.__enter__()
+
+    async def __aexit__(
+        self, exc_type: type[BaseException] | None, exc: BaseException | None, traceback: TracebackType | None
+    ) -> None:
+        self.__exit__(exc_type, exc, traceback)
 
 
 def read_records(partition: TopicPartition, buffer: Buffer, header: BatchHeader, position: int) -> list[ConsumerRecord]:

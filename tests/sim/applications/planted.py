@@ -6,6 +6,7 @@ from contextlib import contextmanager
 from typing import NamedTuple
 
 from client import offsets, sync
+from client.consumer.acknowledgements import Acknowledgements, TrackedRecord
 from client.consumer.consumer import Consumer
 from client.consumer.fetcher import Fetcher
 from client.consumer.last_records import LastRecords
@@ -73,8 +74,16 @@ FAULTS = {
             "a pause forgets the records in hand", Consumer.pause, "paused = ", "self._ready.in_hand = (); paused = "
         ),
         Fault("a listener is cut short", Consumer._run_callback, "not is_cancelled", "True"),
-        Fault("a deleted topic's records stay ready", Progress.on_topics, "self.discard(recreated)", "pass"),
+        Fault("a deleted topic's records stay ready", Progress.on_topics, "self._forget(recreated)", "pass"),
         Fault("a commit has no topic id", PendingCommits.add, "topic_id(partition)", "ZERO_UUID"),
+    ],
+    "acknowledgers": [
+        Fault("open records are committed", Progress.commit_acknowledged, "self.acknowledged()", "self.returned()"),
+        Fault("a failed block acknowledges", TrackedRecord.__exit__, "exc_type is None", "True"),
+        Fault("the window has no limit", Acknowledgements.room, "self._window_records - len(window)", "500"),
+        Fault("tickets outlast their partition", Progress._forget, "self._acknowledgements is not None", "False"),
+        Fault("no start is committed", Progress.commit_starts, "not self._new_starts", "True"),
+        Fault("a pause keeps its tickets", Acknowledgements.forget, "window and ", "False and "),
     ],
     "lone_reader": [
         Fault("a poll keeps the loop", Consumer._fill_for, "await self._cluster.background.let_run()", "pass"),
@@ -85,7 +94,7 @@ FAULTS = {
         Fault("leaving precedes a commit", Consumer._leave_group, "await self._wait_for_commits(deadline)", "pass"),
         Fault("a former member commits", GroupSession.committer, "identity.generation < 0", "0 < 0"),
         Fault("an earlier commit wins", PendingCommits.add, "self._latest.setdefault", "{}.setdefault"),
-        Fault("paused records block fetches", Fetcher.fetchable, " if not state.paused)", ")"),
+        Fault("paused records block fetches", Fetcher.fetchable, " if state.is_active)", ")"),
         Fault("a poll decompresses everything", Fetcher.take, "max(1, ", "max(2**40, "),
     ],
     "jobs": [

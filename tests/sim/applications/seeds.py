@@ -1,5 +1,6 @@
 """Which application a seed runs."""
 
+from tests.sim.applications.acknowledgers import acknowledgers
 from tests.sim.applications.copiers import copiers
 from tests.sim.applications.developer import developer
 from tests.sim.applications.jobs import jobs
@@ -10,9 +11,9 @@ from tests.sim.applications.readers import readers
 from tests.sim.applications.site import Site
 from tests.sim.applications.writer import writer
 
-_ROUND = [writer, readers, lone_reader, developer, writer, readers, copiers, queue_workers, jobs]
+_ROUND = [writer, readers, lone_reader, developer, acknowledgers, readers, copiers, queue_workers, jobs]
 #: The gate runs the first ten seeds.
-_TURNS = [*_ROUND, outage, *_ROUND, *_ROUND]
+_TURNS = [*_ROUND, outage, *_ROUND, writer, acknowledgers, *_ROUND, writer, acknowledgers]
 
 
 def name_of(seed):

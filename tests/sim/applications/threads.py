@@ -188,6 +188,24 @@ class Program:
                 is_done.set()
             steering.result()
 
+    def acknowledging_pool(self):
+        """Threads acknowledge in any order. No commit passes an unfinished record, and a full window opens again."""
+
+        def process(record, pause_s):
+            with record:
+                time.sleep(pause_s)
+                finished.add(record.offset)
+
+        partition, finished = self.fill(150), set()
+        settings = {"acknowledgement_mode": "explicit", "acknowledgement_window_records": self.rng.choice((1, 7, 500))}
+        with self.consumer(group_id=self.name, **settings) as consumer, ThreadPoolExecutor(8) as pool:
+            consumer.subscribe(self.name)
+            for _ in range(150):
+                pool.submit(process, next(consumer), self.rng.choice((0, 0.001, 0.003)))
+                assert finished >= set(range(consumer.consumed()[partition].offset)), "a commit would pass a record"
+        with self.consumer(group_id=self.name) as consumer:
+            assert consumer.committed([partition])[partition].offset == 150
+
     def queue_workers(self):
         """Threads share a queue. No record is accepted without being handled, and none comes again after a commit."""
         partition, handled = self.fill(120), []
@@ -227,6 +245,7 @@ PROGRAMS = [
     Program.callbacks,
     Program.interrupted_reader,
     Program.steered_reader,
+    Program.acknowledging_pool,
     Program.queue_workers,
 ]
 
