@@ -14,6 +14,7 @@ from cli.output import as_json, join_ids, table
 from cli.schema.files import ImportSearch, advice_for, read_schema
 from cli.terminal import echo
 from client.schemas.display import difference, pretty, reasons, reference_lines
+from client.schemas.format import InvalidSchema, parse
 from client.schemas.registry import (
     SchemaReference,
     SchemaRegistry,
@@ -147,8 +148,10 @@ def register(client: SchemaRegistry, subject: str, schema: SchemaText) -> None:
 def check(client: SchemaRegistry, subject: str, schema: SchemaText) -> None:
     with suppress(SchemaRegistryError):
         # Registering an existing version succeeds, even if the current level would refuse it.
-        echo(f"{subject} already has this schema, as version {client.look_up(subject, schema).version}")
-        return
+        found = client.look_up(subject, schema)
+        if _has_same_options(client, found, schema):
+            echo(f"{subject} already has this schema, as version {found.version}")
+            return
     try:
         _fail_if_refused(client, subject, schema)
         client.versions(subject)
@@ -160,6 +163,18 @@ def check(client: SchemaRegistry, subject: str, schema: SchemaText) -> None:
         echo(f"{subject} has no versions yet, so this schema would be the first")
     else:
         echo(f"the schema is compatible with {subject} at the level {client.compatibility(subject)}")
+
+
+def _has_same_options(client: SchemaRegistry, found: SchemaVersion, schema: SchemaText) -> bool:
+    """A lookup may ignore Protobuf's custom options, but registering other options makes a new version."""
+    if schema.schema_type != "PROTOBUF":
+        return True
+    try:
+        imports = client.imports(found.schema, found.subject)
+        both = [parse(schema.schema_type, each.text, imports, strict=False) for each in (found.schema, schema)]
+        return len({each.fingerprint(normalize=True, ignore_indexes=True) for each in both}) == 1
+    except InvalidSchema:
+        return True
 
 
 def _fail_if_refused(client: SchemaRegistry, subject: str, schema: SchemaText) -> None:

@@ -64,14 +64,22 @@ class Schema(Protocol):
     def text(self) -> str:
         """The canonical text, which a registry stores. Parsing the canonical text yields the same text again."""
 
-    def normalized(self) -> str:
-        """Return the canonical text with everything sorted whose order has no meaning."""
+    def normalized(self, *, sorts_values: bool = True) -> str:
+        """Return the canonical text with everything sorted whose order has no meaning.
 
-    def fingerprint(self, *, normalize: bool = False, ignore_indexes: bool = False) -> str:
+        Without `sorts_values`, the values of Avro's properties and defaults stay as they are written. Releases up to
+        0.11 stored that form.
+        """
+
+    def fingerprint(
+        self, *, normalize: bool = False, ignore_indexes: bool = False, ignore_dropped: bool = False
+    ) -> str:
         """Return a value that is equal for two spellings of one schema, even where their canonical texts differ.
 
         Avro: a type that is imported or written inline. Protobuf: `.proto` text or a descriptor. `normalize` also
         ignores what `normalized` sorts, and `ignore_indexes` where the entries of Protobuf's maps are among messages.
+        `ignore_dropped` ignores what Confluent's registry may drop: Protobuf's custom options, and an Avro default that
+        does not fit the first branch of its union.
         """
 
     def formatted(self, name: str) -> str:

@@ -3,7 +3,7 @@
 from typing import Any, Final
 
 from client.schemas.format import LEVELS
-from node.registry import records, subjects
+from node.registry import companions, records, subjects
 from node.registry.content import Json, check_rule_set, optional, read_metadata, read_rule_set, without_nulls
 from node.registry.errors import Code, RegistryError, no_subject
 from node.registry.records import Change, Entry, Record
@@ -72,13 +72,16 @@ def check_unreferenced(state: State, entries: list[Entry], *, permanent: bool) -
 
 
 def decide_set_config(state: State, scope: str | None, request: Json) -> Change:
-    """Set the fields that the request has, and keep the others. The request calls the level `compatibility`."""
+    """Set the request's fields, clear those that are null, and keep the others. The level is called `compatibility`."""
     subjects.check_scope(scope or "")
     check_writable(state, scope)
-    given = request | {"compatibilityLevel": request.get("compatibility", request.get("compatibilityLevel"))}
+    given = dict(request)
+    if "compatibility" in request and (request["compatibility"] is not None or "compatibilityLevel" not in request):
+        given["compatibilityLevel"] = request["compatibility"]
     fields = without_nulls(**{name: _read_field(given, name) for name in _FIELDS})
     result = {"compatibility" if name == "compatibilityLevel" else name: value for name, value in fields.items()}
-    return Change(result, [records.scope_record("CONFIG", scope, own_config(state, scope) | fields)])
+    kept = {name: value for name, value in own_config(state, scope).items() if name not in given}
+    return Change(result, [records.scope_record("CONFIG", scope, kept | fields)])
 
 
 def decide_delete_config(state: State, scope: str | None) -> Change:
@@ -91,13 +94,21 @@ def decide_delete_config(state: State, scope: str | None) -> Change:
 
 def decide_set_mode(state: State, scope: str | None, request: Json, *, force: bool) -> Change:
     subjects.check_scope(scope or "")
+    if request.get("mode", "") is None:
+        return Change({}, state.tombstones([records.scope_key("MODE", scope)]) if scope in state.modes else [])
     mode = (optional(request, "mode", str) or "").upper()
     if mode not in _MODES:
         raise RegistryError(Code.INVALID_MODE, f"Invalid mode. Valid values are {', '.join(_MODES)}.")
     cleared: list[Record] = []
     if mode == "IMPORT" and mode_in_scope(state, scope) != mode and not force:
         in_scope = [subject for subject in sorted(state.entries) if subjects.is_in_scope(subject, scope)]
-        entries = [entry for subject in in_scope for entry in state.versions(subject, deleted=True)]
+        # Companion versions go with their owners, and only with them.
+        entries = [
+            entry
+            for subject in in_scope
+            for entry in (*state.versions(subject, deleted=True), *companions.of_subject(state, subject))
+            if companions.owner_subject(entry) == subject or companions.owner_subject(entry) not in state.entries
+        ]
         if not all(entry.is_deleted for entry in entries):
             raise RegistryError(Code.NOT_PERMITTED, "Cannot import since found existing subjects: add ?force=true")
         check_unreferenced(state, entries, permanent=True)

@@ -38,8 +38,9 @@ def entries_with_id(state: State, id: int, subject: str) -> list[Entry]:
     contexts = [context, *sorted(state.contexts)] if name and context == subjects.DEFAULT_CONTEXT else [context]
     for each in contexts:
         entries, wanted = state.entries_by_id.get((each, id), {}).values(), subjects.join(each, name)
-        if any(entry.subject == wanted for entry in entries):
-            return sorted(entries, key=lambda entry: (entry.subject != wanted, entry.is_deleted))
+        own = (wanted, wanted + subjects.COMPANION_SUFFIX)
+        if any(entry.subject in own for entry in entries):
+            return sorted(entries, key=lambda entry: (entry.subject not in own, entry.is_deleted))
     if (context, id) not in state.entries_by_id:
         raise no_schema(id)
     return sorted(state.entries_by_id[context, id].values(), key=lambda entry: entry.is_deleted)

@@ -5,10 +5,11 @@ Methods raise RegistryError, and InvalidSchema for a text that cannot be parsed 
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
-from typing import Final
+from itertools import product
+from typing import TYPE_CHECKING, Final, NamedTuple, cast
 
 from client.schemas.format import IMPORTS_MAX, TEXT_BYTES_MAX, InvalidSchema, Schema
-from node.registry import records, subjects
+from node.registry import companions, records, subjects
 from node.registry.configs import check_writable, config_in_scope, mode_in_scope
 from node.registry.content import (
     INT32_MAX,
@@ -24,11 +25,25 @@ from node.registry.errors import Code, RegistryError, no_schema
 from node.registry.parsing import SchemaCache, referenced_entry
 from node.registry.queries import LATEST, versions_of
 from node.registry.records import Change, Entry
-from node.registry.spellings import find_respelling
+from node.registry.spellings import Leniency, respellings
 from node.registry.state import State
+
+if TYPE_CHECKING:
+    from client.schemas.protobuf.schema import ProtobufSchema
+    from node.registry.numberings import Numberings
 
 #: A refusal quotes this much of the earlier version.
 _QUOTED_CHARS_MAX: Final = 10_000
+
+
+class _Sought(NamedTuple):
+    """The schema of a request, in canonical form."""
+
+    #: What a new version would store. In Protobuf, its messages have the indexes that the client writes.
+    content: Content
+    #: What releases up to 0.11 stored. It is searched for first, so that a client keeps its version.
+    former: Content
+    is_descriptor: bool = False
 
 
 class Subject:
@@ -43,6 +58,7 @@ class Subject:
         self._warn = warn
         self._context = subjects.context_of(name)
         self._config = config_in_scope(state, name)
+        self._client_normalizes = normalize
         self._normalizes = normalize or self._config.get("normalize", False)
         self._all = state.versions(name, deleted=True)
         self._live = [entry for entry in self._all if not entry.is_deleted]
@@ -50,16 +66,14 @@ class Subject:
     def look_up(self, request: Content, *, deleted: bool) -> Entry:
         """Return the version that is this schema, as it was given or as registering would complete it."""
         entries = versions_of(self._state, self._name, deleted=deleted)
-        entry = self._find(self._canonical(request, strict=False), entries, is_lookup=True) if request.text else None
-        if entry is None and (completed := self._completed(request, 0)) != request:
-            entry = self._find(self._canonical(completed, strict=False), entries, is_lookup=True)
+        entry = self._look_up(request, 0, entries, ignores_options=True)
         if entry is None:
             raise no_schema()
         return entry
 
     def incompatibilities(self, request: Content, earlier: list[Entry] | None = None) -> list[str]:
         """Return why the level forbids this schema after the versions `earlier`, by default the live ones."""
-        content = self._canonical(request, strict=self._config.get("validateNewSchemas", True))
+        content = self._sought(request, strict=self._config.get("validateNewSchemas", True)).content
         # The metadata that a registration would inherit selects the compatibility group.
         content = replace(content, metadata=self._completed(request, 0).metadata)
         return self._check(content, self._live if earlier is None else earlier)
@@ -67,51 +81,83 @@ class Subject:
     def decide_register(self, request: Content, *, id: int | None, version: int, force: bool) -> Change:
         """Return the entry as the result. `version` is 0 for any, and `LATEST` for a schema that must be the newest."""
         subjects.check_subject(self._name)
-        check_writable(self._state, self._name)
-        check_rule_set(request.rule_set)
-        if mode_in_scope(self._state, self._name) == "IMPORT":
-            if id is None:
-                raise _not_permitted(f"Subject {self._name} is not in read-write mode: an import needs an id")
-            return self._decide_import(self._canonical(request, strict=False), id, version)
-        if id is not None:
-            raise _not_permitted(
-                f"Subject {self._name} is not in import mode: leave out the id, or set the mode IMPORT"
-            )
-        # What a subject already has is found even if a new schema would be refused for its faults.
-        content = self._canonical(self._completed(request, version), strict=False)
+        mode = mode_in_scope(self._state, self._name)
         candidates = self._live[-1:] if version == LATEST else [e for e in self._live if version in (0, e.version)]
-        existing = self._find(content, candidates)
-        if existing is not None:
+        if mode == "READWRITE" and id is None:
+            check_rule_set(request.rule_set)
+            return self._decide_register(request, version, candidates, force=force)
+        if mode == "IMPORT" and id is not None:
+            check_rule_set(request.rule_set)
+            return self._decide_import(request, id, version)
+        # Serializers register their schema at each start. An existing version needs no write, so no mode forbids it.
+        existing = self._look_up(request, version, candidates, ignores_options=False)
+        if existing is not None and id in (None, existing.id):
             return Change(existing)
+        check_writable(self._state, self._name)
+        if mode == "IMPORT":
+            raise _not_permitted(f"Subject {self._name} is not in read-write mode: an import needs an id")
+        raise _not_permitted(f"Subject {self._name} is not in import mode: leave out the id, or set the mode IMPORT")
+
+    def _look_up(self, request: Content, version: int, entries: list[Entry], *, ignores_options: bool) -> Entry | None:
+        found = self._find_leniently(request, version, entries, ignores_options=ignores_options)
+        if found is None:
+            return None
+        entry, content = found
+        return self._numberings().choose(entry, content) if content.schema_type == "PROTOBUF" else entry
+
+    def _decide_register(self, request: Content, version: int, candidates: list[Entry], *, force: bool) -> Change:
+        # What a subject already has is found even if a new schema would be refused as invalid.
+        sought = self._sought(self._completed(request, version))
+        if (existing := self._find(sought, candidates, Leniency(self._normalizes))) is not None:
+            change = Change(existing)
+        else:
+            change = self._decide_new(request, sought, version, candidates, force=force)
+        if sought.content.schema_type != "PROTOBUF":
+            return change
+        return self._numberings().decide_complete(change, request.text, sought.content)
+
+    def _decide_new(
+        self, request: Content, sought: _Sought, version: int, candidates: list[Entry], *, force: bool
+    ) -> Change:
+        content = sought.content
         if version > 0 and version != self._next_version():
             raise InvalidSchema(f"Version is not one more than previous version: the next is {self._next_version()}")
         self._check_new(content, request.text or content.text)
         if not force and (messages := self._check(content, self._live)):
-            # A writer of an earlier version must go on, even if its spelling cannot become a new version.
-            if (existing := self._find(content, candidates, is_lookup=True)) is not None:
-                return Change(existing)
+            # The writer of an earlier version must continue, even if its spelling cannot become a new version.
+            if (found := self._find_leniently(request, version, candidates, ignores_options=False)) is not None:
+                return Change(found[0])
             raise RegistryError(
                 Code.INCOMPATIBLE,
                 f'Schema being registered is incompatible with an earlier schema for subject "{self._name}", '
                 f"details: [{', '.join(messages)}]",
             )
-        known_id = self._state.id_of(content, self._context)
-        return self._new_version(content, self._next_id() if known_id is None else known_id, self._next_version())
+        # Another subject may have the former text. In Protobuf, that text has other indexes.
+        for each in (sought.former, content) if content.schema_type == "AVRO" else (content,):
+            if (known_id := self._state.id_of(each, self._context)) is not None:
+                return self._new_version(each, known_id, self._next_version())
+        return self._new_version(content, self._next_id(), self._next_version())
 
-    def _decide_import(self, content: Content, id: int, version: int) -> Change:
-        if self._state.content_of(self._context, id) not in (None, content):
-            raise _not_permitted(f"Overwrite new schema with id {id} is not permitted: the id names another schema")
+    def _decide_import(self, request: Content, id: int, version: int) -> Change:
+        """An import is not normalized: the records that have its id were written for this very text."""
+        content, known = self._canonical(request), self._state.content_of(self._context, id)
+        if known is not None and known != content:
+            if known != self._sought(request).former:
+                cause = "the id names another schema"
+                raise _not_permitted(f"Overwrite new schema with id {id} is not permitted: {cause}")
+            content = known
         for entry in reversed(self._live):
             if entry.id == id and (version <= 0 or version == entry.version):
                 return Change(entry)
         if any(entry.version == version and entry.id != id for entry in self._all):
             raise _not_permitted(f"Version {version} of {self._name} is another schema: delete it permanently first")
-        return self._new_version(content, id, version if version > 0 else self._next_version())
+        is_companion = companions.can_be_companion(self._name, content) and not self._live
+        return self._new_version(content, id, version if version > 0 else self._next_version(), is_deleted=is_companion)
 
-    def _new_version(self, content: Content, id: int, version: int) -> Change:
+    def _new_version(self, content: Content, id: int, version: int, *, is_deleted: bool = False) -> Change:
         if max(id, version) > INT32_MAX:
             raise _not_permitted(f"An import has taken the highest id or version, {INT32_MAX}: use another context")
-        entry = Entry(subject=self._name, version=version, id=id, content=content)
+        entry = Entry(subject=self._name, version=version, id=id, content=content, is_deleted=is_deleted)
         written = [records.schema_record(entry)]
         if self._context != subjects.DEFAULT_CONTEXT and self._context not in self._state.contexts:
             written.insert(0, records.context_record(self._context))
@@ -147,8 +193,27 @@ class Subject:
         number = version if version > 0 else self._next_version()
         return replace(content, metadata=with_version_property(metadata, number))
 
-    def _canonical(self, content: Content, *, strict: bool) -> Content:
-        """Return the content as it is stored: with the canonical text, and a number for each referenced version."""
+    def _sought(self, request: Content, *, strict: bool = False) -> _Sought:
+        content, is_descriptor = self._canonical(request, strict=strict), False
+        if content.schema_type == "PROTOBUF":
+            from client.schemas.protobuf import linker
+
+            is_descriptor = linker.is_descriptor(request.text)
+        if not self._normalizes:
+            return _Sought(content, content, is_descriptor)
+        schema = self._cache.parse(self._state, self._name, replace(content, text=request.text), strict=strict)
+        content = replace(content, references=tuple(sorted(set(content.references))))
+        if content.schema_type == "PROTOBUF" and self._client_normalizes and not is_descriptor:
+            # Java's serializer sends a text, and with normalize.schemas its indexes skip the entries of maps.
+            text = cast("ProtobufSchema", schema).descriptor_text(normalize=True, skips_entries=True)
+        else:
+            text = schema.normalized()
+        _check_size(text)
+        former = replace(content, text=schema.normalized(sorts_values=False))
+        return _Sought(replace(content, text=text), former, is_descriptor)
+
+    def _canonical(self, content: Content, *, strict: bool = False) -> Content:
+        """Return the content with the canonical text, and a number for each referenced version."""
         if not content.text.strip():
             raise InvalidSchema('Empty schema: put the text into the field "schema", as a string')
         if len(content.references) > IMPORTS_MAX:
@@ -159,11 +224,7 @@ class Subject:
             for reference in content.references
         ]
         content = replace(content, references=tuple(references))
-        schema = self._cache.parse(self._state, self._name, content, strict=strict)
-        if self._normalizes:
-            content = replace(content, text=schema.normalized(), references=tuple(sorted(set(references))))
-        else:
-            content = replace(content, text=schema.text)
+        content = replace(content, text=self._cache.parse(self._state, self._name, content, strict=strict).text)
         _check_size(content.text)
         return content
 
@@ -183,25 +244,62 @@ class Subject:
                     "refer to a live version"
                 )
 
-    def _find(self, content: Content, entries: list[Entry], *, is_lookup: bool = False) -> Entry | None:
-        """Return the newest of `entries` that is this schema, if need be in another spelling."""
+    def _find_leniently(
+        self, request: Content, version: int, entries: list[Entry], *, ignores_options: bool
+    ) -> tuple[Entry, Content] | None:
+        """Return the version that is this schema, as it was given or as registering would complete it, and the schema.
+
+        The version may have other message indexes. `ignores_options` ignores the custom options of a text too.
+        """
+        forms, completed = [], self._completed(request, version)
+        if request.text:
+            forms.append(self._sought(request))
+            if (number := request.property(VERSION_PROPERTY)) is not None:
+                entries = sorted(entries, key=lambda entry: entry.content.property(VERSION_PROPERTY) == number)
+        if completed != request:
+            forms.append(self._sought(completed))
+        for sought in forms:
+            for leniency in self._leniencies(sought, ignores_options=ignores_options):
+                if entry := self._find(sought, entries, leniency):
+                    return entry, sought.content
+        return None
+
+    def _leniencies(self, sought: _Sought, *, ignores_options: bool) -> Iterator[Leniency]:
+        """Yield the attempts of a search, the strictest first. The later ones find what Confluent's registry finds."""
+        yield (strict := Leniency(self._normalizes))
+        if sought.content.schema_type == "AVRO":
+            yield Leniency(normalize=True, ignore_dropped=self._normalizes)
+        elif sought.content.schema_type == "PROTOBUF":
+            yield strict._replace(ignore_indexes=True)
+            if ignores_options or sought.is_descriptor:
+                yield strict._replace(ignore_dropped=True)
+                yield strict._replace(ignore_dropped=True, ignore_indexes=True)
+
+    def _find(self, sought: _Sought, entries: list[Entry], leniency: Leniency) -> Entry | None:
+        """Return the last of `entries` that is this schema, if need be in another spelling."""
+        content, former = sought.content, sought.former
         annotations = _annotations(content)
         similar = [entry for entry in reversed(entries) if _annotations(entry.content) == annotations]
-        for entry in similar:
-            if (entry.content.text, entry.content.references) == (content.text, content.references):
+        for each, entry in product((former, content), similar):
+            if (entry.content.text, entry.content.references) == (each.text, each.references):
                 return entry
         others = [entry for entry in similar if content.references in ((), entry.content.references)]
-        found = find_respelling(content, others, self._parse, normalize=self._normalizes, ignore_indexes=False)
-        if found is None and is_lookup and content.schema_type == "PROTOBUF":
-            # Writers that may not register look up the descriptor of a file that was registered as text.
-            found = find_respelling(content, others, self._parse, normalize=self._normalizes, ignore_indexes=True)
-            if found is not None:
-                self._warn(
-                    f"a client got version {found.version} of the subject {found.subject} for a schema whose nested "
-                    "messages have other indexes, so records whose type is a nested message will be misread -> "
-                    "register the descriptor, or declare maps last"
-                )
-        return found
+        matches = respellings(former, others, self._parse, leniency)
+        if content.schema_type == "AVRO" and self._normalizes:
+            # Two versions may differ only in what earlier releases did not normalize.
+            return min(
+                matches,
+                key=lambda entry: self._parse(entry.content).normalized(sorts_values=False) != former.text,
+                default=None,
+            )
+        found = next(matches, None)
+        return found or (None if content == former else next(respellings(content, others, self._parse, leniency), None))
+
+    def _numberings(self) -> "Numberings":
+        """Protobuf's library is imported with the first schema that needs it."""
+        from node.registry.numberings import Numberings
+
+        return Numberings(self._state, self._cache, self._name, self._warn)
 
     def _check(self, content: Content, earlier: list[Entry]) -> list[str]:
         level = self._config["compatibilityLevel"]

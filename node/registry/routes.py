@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 from client import VERSION
 from client.schemas.format import SCHEMA_TYPES, InvalidSchema
-from node.registry import configs, deletion, queries, subjects
+from node.registry import companions, configs, deletion, queries, subjects
 from node.registry.content import INT32_MAX, Json, optional, read_content, without_nulls
 from node.registry.errors import Code, RegistryError, no_schema, no_version
 from node.registry.parsing import SchemaCache
@@ -22,7 +22,7 @@ T = TypeVar("T")
 
 _SCHEMAS_PER_PAGE_MAX: Final = 1_000
 #: The first segments of the paths that may follow `/contexts/NAME`.
-_ROOTS_IN_CONTEXT: Final = ("schemas", "subjects", "compatibility", "config", "mode", "associations")
+_ROOTS_IN_CONTEXT: Final = ("schemas", "subjects", "compatibility", "config", "mode", "associations", "contexts")
 
 
 class BareText(str):
@@ -217,12 +217,13 @@ def _versions_by_id(call: Call) -> list[Json]:
 @_route("GET", Action.READ_BY_ID, "/schemas/guids/{guid}")
 def _schema_by_guid(call: Call) -> Json:
     context, id = queries.ids_with_guid(call.state, call.path["guid"])[0]
-    return _show_without_id(call, queries.entries_with_id(call.state, id, subjects.join(context, ""))[0])
+    return _show_without_id(call, _entries_with_id(call, id, subjects.join(context, ""))[0])
 
 
 @_route("GET", Action.READ, "/schemas/guids/{guid}/ids")
 def _ids_by_guid(call: Call) -> list[Json]:
-    return [{"context": context, "id": id} for context, id in queries.ids_with_guid(call.state, call.path["guid"])]
+    places = sorted(call.state.ids_by_guid.get(call.path["guid"].lower(), ()))
+    return [{"context": context, "id": id} for context, id in places]
 
 
 # Subjects and versions.
@@ -233,7 +234,9 @@ def _list_subjects(call: Call) -> list[str]:
     everywhere = subjects.ANY_CONTEXT if call.context == subjects.DEFAULT_CONTEXT else ""
     names = queries.subjects_with_prefix(call.state, _prefix(call, call.query.get("subjectPrefix", [everywhere])[0]))
     if call.flag("deletedOnly"):
-        return call.page(name for name in names if not call.state.versions(name))
+        # Scripts delete these subjects permanently, and a companion subject goes with its owner.
+        hidden = {name + subjects.COMPANION_SUFFIX for name in names if companions.of_subject(call.state, name)}
+        return call.page(name for name in names if not call.state.versions(name) and name not in hidden)
     return call.page(names if call.flag("deleted") else (name for name in names if call.state.versions(name)))
 
 
@@ -244,7 +247,7 @@ def _look_up(call: Call) -> Json:
 
 @_route("DELETE", Action.DELETE, "/subjects/{subject}")
 def _delete_subject(call: Call) -> Change:
-    return deletion.decide_delete_subject(call.state, call.subject, permanent=call.flag("permanent"))
+    return deletion.decide_delete_subject(call.state, call.subject, permanent=call.flag("permanent"), cache=call.cache)
 
 
 @_route("GET", Action.READ, "/subjects/{subject}/metadata")
@@ -302,7 +305,9 @@ def _referenced_by(call: Call) -> list[int]:
 
 @_route("DELETE", Action.DELETE, "/subjects/{subject}/versions/{version}")
 def _delete_version(call: Call) -> Change:
-    return deletion.decide_delete_version(call.state, call.subject, call.version, permanent=call.flag("permanent"))
+    return deletion.decide_delete_version(
+        call.state, call.subject, call.version, permanent=call.flag("permanent"), cache=call.cache
+    )
 
 
 @_route("POST", Action.READ, "/compatibility/subjects/{subject}/versions")
@@ -401,7 +406,11 @@ def _entries_by_id(call: Call) -> list[Entry]:
     text = call.path["id"]
     if not (text.isascii() and text.removeprefix("-").isdigit() and len(text) <= 11):
         raise RegistryError(Code.NO_ROUTE, "HTTP 404 Not Found")
-    return queries.entries_with_id(call.state, int(text), call.subject)
+    return _entries_with_id(call, int(text), call.subject)
+
+
+def _entries_with_id(call: Call, id: int, subject: str) -> list[Entry]:
+    return companions.as_versions(call.state, call.cache, queries.entries_with_id(call.state, id, subject))
 
 
 def _is_wanted(call: Call, entry: Entry) -> bool:

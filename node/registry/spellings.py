@@ -2,36 +2,38 @@
 
 import hashlib
 from collections.abc import Callable, Iterable, Iterator
+from typing import NamedTuple
 
 from client.schemas.format import InvalidSchema, Schema, outline
 from node.registry.content import Content
 from node.registry.records import Entry
 
 
-def find_respelling(
-    content: Content,
-    entries: Iterable[Entry],
-    parse: Callable[[Content], Schema],
-    *,
-    normalize: bool,
-    ignore_indexes: bool,
-) -> Entry | None:
-    """Return the first of `entries` that has the fingerprint of `content`."""
+class Leniency(NamedTuple):
+    """The arguments of `Schema.fingerprint`."""
+
+    normalize: bool
+    ignore_indexes: bool = False
+    ignore_dropped: bool = False
+
+
+def respellings(
+    content: Content, entries: Iterable[Entry], parse: Callable[[Content], Schema], leniency: Leniency
+) -> Iterator[Entry]:
+    """Yield those of `entries` that have the fingerprint of `content`."""
 
     def fingerprint(of: Content) -> bytes:
         try:
-            return _digest(parse(of).fingerprint(normalize=normalize, ignore_indexes=ignore_indexes))
+            return _digest(parse(of).fingerprint(**leniency._asdict()))
         except InvalidSchema:
             return b""
 
     candidates = list(_with_outline_of(content, entries))
-    own = candidates and fingerprint(content)
-    key = (normalize, ignore_indexes)
+    own = fingerprint(content) if candidates else b""
     for entry in candidates if own else ():
-        entry.digests[key] = entry.digests.get(key) or fingerprint(entry.content)
-        if entry.digests[key] == own:
-            return entry
-    return None
+        entry.digests[leniency] = entry.digests.get(leniency) or fingerprint(entry.content)
+        if entry.digests[leniency] == own:
+            yield entry
 
 
 def _with_outline_of(content: Content, entries: Iterable[Entry]) -> Iterator[Entry]:

@@ -13,6 +13,8 @@ DEFAULT_CONTEXT: Final = "."
 GLOBAL_SCOPE: Final = ":.__GLOBAL:"
 #: A prefix that begins with this matches subjects in all contexts.
 ANY_CONTEXT: Final = ":*:"
+#: See `companions`.
+COMPANION_SUFFIX: Final = "#indexes"
 NAME_CHARS_MAX: Final = 1_000
 
 _CONTROL_CHARACTER: Final = re.compile("[\x00-\x1f\x7f-\x9f]")
@@ -60,7 +62,7 @@ def enclosing_scopes(scope: str | None) -> list[str | None]:
 def check_scope(scope: str) -> None:
     """Raise RegistryError unless a new subject, config or mode may have this name."""
     name = split(scope)[1]
-    if len(scope) > NAME_CHARS_MAX or _CONTROL_CHARACTER.search(scope):
+    if len(scope.removesuffix(COMPANION_SUFFIX)) > NAME_CHARS_MAX or _CONTROL_CHARACTER.search(scope):
         cause = f"a subject has at most {NAME_CHARS_MAX} characters, and no control characters"
     elif name in ("__GLOBAL", "__EMPTY") or name.startswith((":.", ANY_CONTEXT)):
         cause = "the name is reserved"

@@ -166,17 +166,19 @@ def test_a_reset_leaves_no_group_topic_or_subject(cluster, config):
     registry = SchemaRegistry(cluster.schema_registry_url)
     registry.register("a", SchemaText("AVRO", '{"type": "fixed", "name": "A", "size": 1}'))
     registry.register("b", SchemaText("AVRO", '["A"]', [SchemaReference("A", "a", 1)]))
+    registry.register("c", SchemaText("PROTOBUF", "message A { map<int32, A> a = 1; message B {} }"))
+    assert "c#indexes" in registry._call("GET", "/subjects", list, deleted="true")
     cluster.send("left", "a")
     with Consumer(config, group_id="left") as consumer:
         consumer.commit({TopicPartition("left", 0): 1})
     with pytest.raises(ClusterError, match="external"):
         Cluster(cluster.bootstrap_servers).reset()
     cluster.reset(keep_topics=True)
-    assert (cluster.read("left"), registry.subjects()) == ([], ["a", "b"])
+    assert (cluster.read("left"), registry.subjects()) == ([], ["a", "b", "c"])
     cluster.reset()
     with Admin(config) as admin:
         assert [topic.name for topic in admin.list_topics()] == ["_schemas"]
-        assert admin.list_groups() == registry.subjects() == []
+        assert admin.list_groups() == registry._call("GET", "/subjects", list, deleted="true") == []
 
 
 def test_a_reset_aborts_the_transaction_that_a_test_left_open(cluster):

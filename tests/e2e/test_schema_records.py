@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 from decimal import Decimal
 from pathlib import Path
 
+import httpx
 import pytest
 from click.testing import CliRunner
 from confluent_kafka import serialization
@@ -16,6 +17,7 @@ from confluent_kafka.schema_registry import SchemaRegistryClient, header_schema_
 from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
 from confluent_kafka.schema_registry.json_schema import JSONDeserializer, JSONSerializer
 from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, ProtobufSerializer
+from google.protobuf.descriptor_pool import DescriptorPool
 from google.protobuf.message_factory import GetMessageClass
 
 from blumfeld import Avro, JsonSchema, Protobuf, SchemaRegistry, SchemaRegistryError, SchemaText, SerializationContext
@@ -25,6 +27,7 @@ from cli.main import main
 from client.schemas.format import parse
 from client.schemas.records.as_json import JsonDecoder
 from tests.e2e.harness import free_ports
+from tests.unit.node.registry.protobuf_files import WRITERS, Box
 
 AVRO = json.dumps(
     {
@@ -108,6 +111,32 @@ def test_confluents_serializers_and_ours_read_each_other(cluster, name, in_heade
     decoded = JsonDecoder(SchemaRegistry(url), "value").decode(data, tuple(headers))
     assert json.loads(decoded.text) == json.loads(text)
     assert SchemaRegistry(url).versions(f"{topic}-value") == [1]
+
+
+@pytest.mark.parametrize("registers", [False, True])
+@pytest.mark.parametrize("normalizes", [False, True])
+def test_confluents_serializer_is_read_right_whoever_has_registered_its_file(cluster, normalizes, registers):
+    url, box = cluster.schema_registry_url, Box(package=f"p_{normalizes}_{registers}")
+    file = DescriptorPool().AddSerializedFile(box.descriptor().SerializeToString())
+    lid = GetMessageClass(file.message_types_by_name["Box"].nested_types_by_name["Lid"])
+    conf = {"auto.register.schemas": registers, "normalize.schemas": normalizes}
+    for number, first in enumerate(WRITERS):
+        topic = f"{box.package}-{number}"
+        httpx.post(
+            f"{url}/subjects/{topic}-value/versions{first.query}", json=box.request(first), trust_env=False
+        ).raise_for_status()
+        serialize = ProtobufSerializer(lid, SchemaRegistryClient({"url": url}), conf)
+        data = serialize(lid(lid="red"), serialization.SerializationContext(topic, "value"))
+        decoded = JsonDecoder(SchemaRegistry(url), "value").decode(data, (), topic)
+        assert (decoded.text, decoded.subject) == ('{"lid":"red"}', f"{topic}-value"), first
+
+
+def test_a_check_does_not_take_other_custom_options_for_the_same_schema(run):
+    Path("a.proto").write_text('syntax = "proto3"; message A { int32 a = 1; }')
+    run("schema register options a.proto")
+    assert "already has this schema" in run("schema check options a.proto").stdout
+    Path("a.proto").write_text('syntax = "proto3"; message A { int32 a = 1 [(unit) = 1]; }')
+    assert "is compatible" in run("schema check options a.proto").stdout
 
 
 def test_without_registering_an_unknown_schema_is_refused(cluster):

@@ -33,7 +33,7 @@ class Parser:
         self._default_steps = 0
 
     def parse(self, text: str, *, strict: bool) -> Type:
-        """Raises InvalidSchema. Without `strict`, names, defaults and the form of a type's use are not checked."""
+        """Raises InvalidSchema. Without `strict`, names and defaults are not checked."""
         root = self.declare(text, strict=strict)
         for name, named in self.named.items():
             if not named.kind:
@@ -75,12 +75,12 @@ class Parser:
             return Type(kind, members=[self._type(member, namespace, place)], properties=_properties(node, _RESERVED))
         if kind in ("record", "error", "enum", "fixed"):
             return self._define(node, kind, namespace, place)
-        if not self._is_strict and (self.named.keys() & {kind, _full_name(kind, namespace)}):
-            # Avro up to 1.11 accepts this form.
+        if self.named.keys() & {kind, _full_name(kind, namespace)}:
+            # The specification lacks this form, but Confluent's registry accepts it.
             return self._use(kind, namespace)
         raise InvalidSchema(
-            f'{place} has "type": {shown(kind)}: expected a primitive type, record, enum, fixed, array or map; '
-            "a named type is used by its name alone, without an object around it"
+            f'{place} has "type": {shown(kind)}: expected a primitive type, record, enum, fixed, array, map, '
+            "or the name of a type that is already defined"
         )
 
     def _use(self, name: str, namespace: str) -> Type:

@@ -7,7 +7,7 @@ from typing import Any, Self
 
 from client.schemas.avro.compatibility import incompatibilities
 from client.schemas.avro.parser import Parser
-from client.schemas.avro.printer import print_type
+from client.schemas.avro.printer import Form, print_type
 from client.schemas.avro.types import Type
 from client.schemas.format import Incompatibility, InvalidSchema, Links
 
@@ -20,13 +20,16 @@ class AvroSchema:
         self._imported = imported
         self.text = print_type(root, imported)
 
-    def normalized(self) -> str:
+    def normalized(self, *, sorts_values: bool = True) -> str:
         with _limited_depth():
-            return print_type(self._root, self._imported, is_sorted=True)
+            return print_type(self._root, self._imported, form=Form.NORMALIZED if sorts_values else Form.SORTED)
 
-    def fingerprint(self, *, normalize: bool = False, ignore_indexes: bool = False) -> str:
+    def fingerprint(
+        self, *, normalize: bool = False, ignore_indexes: bool = False, ignore_dropped: bool = False
+    ) -> str:
+        form = Form.LOSSY if ignore_dropped else Form.NORMALIZED if normalize else Form.CANONICAL
         with _limited_depth():
-            return print_type(self._root, is_sorted=normalize) if self._imported or normalize else self.text
+            return print_type(self._root, form=form) if self._imported or form else self.text
 
     def formatted(self, name: str) -> str:
         return self.fingerprint() if name == "resolved" else self.text

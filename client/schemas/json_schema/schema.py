@@ -20,10 +20,12 @@ class JsonSchema:
         self._root = root
         self.text = write_json(document)
 
-    def normalized(self) -> str:
+    def normalized(self, *, sorts_values: bool = True) -> str:
         return write_json(self._document, sort_keys=True)
 
-    def fingerprint(self, *, normalize: bool = False, ignore_indexes: bool = False) -> str:
+    def fingerprint(
+        self, *, normalize: bool = False, ignore_indexes: bool = False, ignore_dropped: bool = False
+    ) -> str:
         return self.normalized() if normalize else self.text
 
     def formatted(self, name: str) -> str:

@@ -95,6 +95,8 @@ class Message:
     extensions: list[Extensions] = field(default_factory=list)
     reserved: list[list[Range | str]] = field(default_factory=list)
     options: list[Option] = field(default_factory=list)
+    #: The names of the nested messages, groups and map entries in the order of a parsed text. Printing loses it.
+    source_order: list[str] = field(default_factory=list, compare=False)
 
     def all_fields(self) -> list[Field]:
         return [*self.fields, *(each for oneof in self.oneofs for each in oneof.fields)]

@@ -40,9 +40,14 @@ class Linked(NamedTuple):
     fault: str | None
 
 
+def is_descriptor(text: str) -> bool:
+    """Return whether `text` is a descriptor in base64, and not `.proto` text."""
+    return bool(_BASE64.fullmatch(text.strip()))
+
+
 def link(text: str, imports: Mapping[str, str], *, strict: bool) -> Linked:
     """Each text is `.proto` text or a descriptor in base64. Raises InvalidSchema."""
-    if _BASE64.fullmatch(text.strip()):
+    if is_descriptor(text):
         # The text is what gets stored, so the pool must accept the text too.
         text = print_file(_Linker(imports, strict).link(text).file)
     return _Linker(imports, strict).link(text)
@@ -148,7 +153,7 @@ class _Linker:
 
 
 def _read(text: str) -> File | FileDescriptorProto:
-    if not _BASE64.fullmatch(text.strip()):
+    if not is_descriptor(text):
         try:
             text.encode()
         except UnicodeEncodeError:

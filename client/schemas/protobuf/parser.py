@@ -22,6 +22,7 @@ from client.schemas.protobuf.elements import (
     Range,
     Service,
     Value,
+    entry_name,
 )
 from client.schemas.protobuf.tokens import Tokens
 
@@ -47,6 +48,8 @@ class _Parser:
         self._tokens = Tokens(text)
         self._file = File()
         self._depth = 0
+        #: That of the message which is being read.
+        self._source_order: list[str] = []
 
     def file(self) -> File:
         tokens, file = self._tokens, self._file
@@ -117,7 +120,9 @@ class _Parser:
             self._tokens.fail(f"the schema is nested more than {NESTING_MAX} levels deep: declare types at the top")
 
     def _message(self, name: str) -> Message:
-        tokens, message = self._tokens, Message(name=name)
+        tokens, message, outer_order = self._tokens, Message(name=name), self._source_order
+        outer_order.append(name)
+        self._source_order = message.source_order
         for _ in self._block():
             if tokens.accept("oneof"):
                 message.oneofs.append(self._oneof())
@@ -129,6 +134,7 @@ class _Parser:
                 tokens.expect(";")
             elif not self._declaration(message):
                 message.fields.append(self._field())
+        self._source_order = outer_order
         return message
 
     def _oneof(self) -> Oneof:
@@ -161,7 +167,9 @@ class _Parser:
             field.entry_index = tokens.entry_index()
             field.name, field.type, field.group = name.lower(), name, self._message(name)
         else:
-            field.entry_index = tokens.entry_index() if key_type else None
+            if key_type:
+                field.entry_index = tokens.entry_index()
+                self._source_order.append(entry_name(name))
             tokens.expect(";")
         return field
 

@@ -27,25 +27,31 @@ T = TypeVar("T")
 _LAST_OPTIONS: Final[dict[tuple[str, ...], int]] = {("default",): 1, ("json_name",): 2}
 
 
-def print_file(file: File, *, with_extensions: bool = True, size_bytes_max: int = TEXT_BYTES_MAX) -> str:
-    """Without `with_extensions`, extensions and custom options are left out. Raises InvalidSchema if it is too long."""
-    printer = _Printer(file, with_extensions, size_bytes_max)
+def print_file(
+    file: File, *, with_extensions: bool = True, with_custom_options: bool = True, size_bytes_max: int = TEXT_BYTES_MAX
+) -> str:
+    """Raises InvalidSchema if the text is too long.
+
+    Custom options need `with_extensions` too. Those of Confluent, which hold the tags for rules, are always printed.
+    """
+    printer = _Printer(file, with_extensions, with_extensions and with_custom_options, size_bytes_max)
     printer.file(file)
     return "".join(printer.parts)
 
 
 def print_value(value: Value) -> str:
-    printer = _Printer(File(), True, TEXT_BYTES_MAX)
+    printer = _Printer(File(), True, True, TEXT_BYTES_MAX)
     printer.value(value)
     return "".join(printer.parts)
 
 
 class _Printer:
-    def __init__(self, file: File, with_extensions: bool, size_bytes_max: int) -> None:
+    def __init__(self, file: File, with_extensions: bool, with_custom_options: bool, size_bytes_max: int) -> None:
         self._size_bytes_max = size_bytes_max
         self.parts: list[str] = []
         self._quotes_reserved_names = not file.is_edition
         self._with_extensions = with_extensions
+        self._with_custom_options = with_custom_options
         self._depth = self._size_bytes = 0
 
     def file(self, file: File) -> None:
@@ -171,7 +177,7 @@ class _Printer:
                     self._write(f"{head};\n")
 
     def _shown(self, options: list[Option]) -> list[Option]:
-        if self._with_extensions:
+        if self._with_custom_options:
             return options
         return [
             each for each in options if each.name[0][0] != "(" or each.name[0].lstrip("(.").startswith("confluent.")

@@ -13,7 +13,8 @@ from client.schemas.protobuf.built_in import TEXTS, WELL_KNOWN
 from client.schemas.protobuf.compatibility import incompatibilities
 from client.schemas.protobuf.elements import File
 from client.schemas.protobuf.from_descriptor import from_descriptor
-from client.schemas.protobuf.linker import ROOT, Linked, link
+from client.schemas.protobuf.indexes import Indexes, counts_entries, indexes_of, place_entries
+from client.schemas.protobuf.linker import ROOT, Linked, is_descriptor, link
 from client.schemas.protobuf.normalize import normalize as sort_file
 from client.schemas.protobuf.parser import parse_file
 from client.schemas.protobuf.printer import print_file
@@ -32,6 +33,14 @@ _NAME: Final = re.compile(
 def parse(text: str, imports: Mapping[str, str], *, strict: bool = True) -> "ProtobufSchema":
     """`text` is `.proto` text, or a `FileDescriptorProto` in base64. Raises InvalidSchema."""
     return ProtobufSchema(link(text, imports, strict=strict))
+
+
+def in_protoc_order(text: str) -> str:
+    """Return a text of the same file, with the indexes that code generated from `text` has. Raises InvalidSchema."""
+    if is_descriptor(text):
+        return text
+    file = parse_file(text)
+    return print_file(file) if place_entries(file) else text
 
 
 def links(text: str) -> Links:
@@ -56,14 +65,29 @@ class ProtobufSchema:
     def text(self) -> str:
         return self._text
 
-    def normalized(self) -> str:
-        return print_file(self._resolved(normalize=True, keeps_indexes=True))
+    @property
+    def counts_entries(self) -> bool:
+        """Whether the index of a nested message counts the entry message of a map."""
+        return counts_entries(self._descriptors[ROOT].message_type)
 
-    def fingerprint(self, *, normalize: bool = False, ignore_indexes: bool = False) -> str:
+    def indexes(self) -> tuple[Indexes, bool]:
+        """Return a value that is equal for two spellings of a file if all readers number their messages alike."""
+        return frozenset(indexes_of(self._descriptors[ROOT].message_type)), self._has_index_in_comment()
+
+    def descriptor_text(self, *, normalize: bool = False, skips_entries: bool = False) -> str:
+        """Return the text of the descriptor. With `skips_entries`, no index counts the entry message of a map."""
+        return print_file(self._resolved(normalize, keeps_indexes=not (skips_entries and self.counts_entries)))
+
+    def normalized(self, *, sorts_values: bool = True) -> str:
+        return self.descriptor_text(normalize=True)
+
+    def fingerprint(
+        self, *, normalize: bool = False, ignore_indexes: bool = False, ignore_dropped: bool = False
+    ) -> str:
+        file = self._resolved(normalize, not ignore_indexes)
         # Full names make the text longer; `Symbols` limits by how much.
-        text = print_file(self._resolved(normalize, not ignore_indexes), size_bytes_max=sys.maxsize)
-        # A map whose index is only in a comment has another index for readers of the text.
-        return text if ignore_indexes or f"; {ENTRY_COMMENT}" not in self._text else text + ENTRY_COMMENT
+        text = print_file(file, with_custom_options=not ignore_dropped, size_bytes_max=sys.maxsize)
+        return text + ENTRY_COMMENT if self._has_index_in_comment() and not ignore_indexes else text
 
     def formatted(self, name: str) -> str:
         if name == "serialized":
@@ -79,6 +103,10 @@ class ProtobufSchema:
             raise InvalidSchema(self._fault)
         descriptor: FileDescriptor = self._pool.FindFileByName(ROOT)
         return descriptor
+
+    def _has_index_in_comment(self) -> bool:
+        """A map whose index is only in a comment has another index for other readers of the text."""
+        return f"; {ENTRY_COMMENT}" in self._text
 
     def _resolved(self, normalize: bool, keeps_indexes: bool) -> File:
         file = from_descriptor(self._descriptors[ROOT], self._pool, keeps_indexes=keeps_indexes)

@@ -1,70 +1,25 @@
 """The REST API on a topic in memory: metadata, rule sets, aliases, contexts, imports and the cap on processor time."""
 
-import asyncio
 import gc
 import json
 import weakref
-from types import SimpleNamespace
 
 import pytest
 
 from client.schemas import format
-from cluster.diagnostics.rate_limited_log import WARNINGS_MAX
-from cluster.host.clock import SystemClock
 from node.registry import app, records
 from node.registry.content import Content
 from node.registry.parsing import SchemaCache
 from node.registry.registration import Subject
 from node.registry.state import State
-from tests.known_faults import KNOWN_FAULT, known_fault
+from tests.unit.node.registry.memory import MemoryRegistry
 
 RULE = {"name": "positive", "kind": "CONDITION", "mode": "WRITE", "type": "CEL", "expr": "message > 0"}
 
 
-class MemoryStore:
-    def __init__(self):
-        self.state, self.log = State(), []
-        deadline = SimpleNamespace(remaining_ms=lambda: 600_000)
-        cluster = SimpleNamespace(metadata=SimpleNamespace(cluster_id="c"), deadline=lambda: deadline)
-        self.topic = SimpleNamespace(cluster=cluster)
-
-    async def catch_up(self, deadline):
-        """Start from the compacted log, so that every response also tests what compaction leaves."""
-        self.state = State()
-        newest = {record.key: offset for offset, record in enumerate(self.log)}
-        for record in (self.log[offset] for offset in sorted(newest.values())):
-            if record.value is not None:
-                assert self.state.replay(record, 0) is None
-
-    async def change(self, decide, deadline):
-        result, records = decide(self.state)
-        self.log += records
-        await self.catch_up(deadline)
-        return result
-
-
 @pytest.fixture
 def call():
-    application = app.App(MemoryStore(), None)
-
-    def call(line, **body):
-        """Return the response to a line such as `GET /subjects`, or the code of the error."""
-        method, target = line.split()
-        path, _, query = target.encode().partition(b"?")
-        sent = []
-
-        async def receive():
-            return {"type": "http.request", "body": json.dumps(body).encode()}
-
-        async def send(message):
-            sent.append(message)
-
-        scope = {"method": method, "raw_path": path, "query_string": query, "headers": []}
-        asyncio.run(application(scope, receive, send))
-        response = json.loads(sent[1]["body"] or b"null")
-        return response if sent[0]["status"] < 300 else response["error_code"]
-
-    return call
+    return MemoryRegistry()
 
 
 def properties(**values):
@@ -276,77 +231,40 @@ def test_the_parsed_schemas_of_a_subject_stay_while_others_come_and_go(call, par
     assert parses_for_a_check() == 0
 
 
-@pytest.mark.parametrize("query", ["", "?normalize=true"])
-def test_spellings_with_other_indexes_get_other_ids_but_are_still_looked_up(call, query):
-    text = 'syntax = "proto3"; message A { map<int32, A> a = 1;%s\n message B {} }'
-    as_stored_by_0_5_4 = text % " // entry message at index 0"
-    descriptor = format.parse("PROTOBUF", as_stored_by_0_5_4).formatted("serialized")
-    for subject, stored in (("text", text % ""), ("old", as_stored_by_0_5_4)):
-        first = call(f"POST /subjects/{subject}/versions", schemaType="PROTOBUF", schema=stored)["id"]
-        found, registered, found_again = (
-            call(f"POST /subjects/{subject}{path}{query}", schemaType="PROTOBUF", schema=descriptor)["id"]
-            for path in ("", "/versions", "")
-        )
-        assert first == found != registered == found_again
-        assert "message AEntry" in call(f"GET /schemas/ids/{registered}")["schema"]
-
-
-@pytest.mark.parametrize(("namespace", "use"), [("my-db.public", "A"), ("db", {"type": "A"})])
-def test_what_older_avro_accepted_is_registered_without_validation(call, namespace, use):
-    fields = [{"name": "next", "type": ["null", use]}]
-    text = json.dumps({"type": "record", "name": "A", "namespace": namespace, "fields": fields})
+def test_a_hyphen_in_a_namespace_is_registered_without_validation(call):
+    text = json.dumps({"type": "record", "name": "A", "namespace": "my-db.public", "fields": []})
     assert call("POST /subjects/s/versions", schema=text) == 42201
     call("PUT /config/s", validateNewSchemas=False)
     assert call("POST /subjects/s/versions", schema=text) == {"id": 1}
 
 
-def test_a_writer_of_an_earlier_version_is_not_refused_for_its_indexes(call):
-    text = 'syntax = "proto3"; message A { map<int32, A> a = 1; // entry message at index 0\n message B {} }'
-    descriptor = format.parse("PROTOBUF", text).formatted("serialized")
-    schemas = (text, f"{text} message Added {{}}", descriptor)
-    responses = [call("POST /subjects/s/versions", schemaType="PROTOBUF", schema=each) for each in schemas]
-    assert responses == [{"id": 1}, {"id": 2}, {"id": 1}]
+def test_a_null_clears_a_field_of_a_config_and_keeps_the_others(call):
+    call("PUT /config/s", compatibility="NONE", normalize=True, compatibilityGroup="major")
+    assert call("PUT /config/s", compatibility=None, compatibilityGroup=None) == {}
+    assert call("GET /config/s") == {"compatibilityLevel": "BACKWARD", "normalize": True}
 
 
-MAP_BEFORE_MESSAGE = 'syntax = "proto3"; message A { map<int32, A> a = 1;%s\n message B {} }'
+def test_the_writer_of_a_version_without_metadata_is_not_refused_for_inherited_metadata(call):
+    call("POST /subjects/s/versions", schema='"int"')
+    call("POST /subjects/s/versions", schema='"long"', metadata=properties(a="b"))
+    for mode in ("READWRITE", "READONLY"):
+        call("PUT /mode", mode=mode)
+        assert call("POST /subjects/s/versions", schema='"int"') == {"id": 1}
 
 
-def look_up_descriptor(call):
-    """Register a file as text, and look up its descriptor, in which B has another index."""
-    descriptor = format.parse("PROTOBUF", MAP_BEFORE_MESSAGE % " // entry message at index 0").formatted("serialized")
-    assert call("POST /subjects/s/versions", schemaType="PROTOBUF", schema=MAP_BEFORE_MESSAGE % "") == {"id": 1}
-    return call("POST /subjects/s", schemaType="PROTOBUF", schema=descriptor)
-
-
-def test_a_lookup_that_finds_other_indexes_is_logged_with_its_cure(call, caplog):
-    assert look_up_descriptor(call)["id"] == 1
-    assert "version 1 of the subject s" in caplog.text
-    assert "register the descriptor" in caplog.text
-    caplog.clear()
-    assert call("POST /subjects/s", schemaType="PROTOBUF", schema=MAP_BEFORE_MESSAGE % " // a remark")["id"] == 1
-    assert not caplog.text
-
-
-@pytest.mark.parametrize("mode", ["READWRITE", "READONLY", "IMPORT"])
-def test_a_lookup_with_other_indexes_stores_nothing_and_works_in_every_mode(call, mode):
-    descriptor = format.parse("PROTOBUF", MAP_BEFORE_MESSAGE % " // entry message at index 0").formatted("serialized")
-    call("POST /subjects/s/versions", schemaType="PROTOBUF", schema=MAP_BEFORE_MESSAGE % "")
-    assert call("PUT /mode/s?force=true", mode=mode) == {"mode": mode}
-    assert call("POST /subjects/s", schemaType="PROTOBUF", schema=descriptor)["id"] == 1
-    assert call("GET /subjects/s/versions?deleted=true") == [1]
-
-
-def test_repeated_lookups_that_find_other_indexes_do_not_flood_the_log(call, caplog, monkeypatch):
-    monkeypatch.setattr(SystemClock, "now_ms", lambda _: 0)
-    for _ in range(WARNINGS_MAX + 1):
-        assert look_up_descriptor(call)["id"] == 1
-    assert caplog.text.count("register the descriptor") == WARNINGS_MAX
-
-
-@known_fault
-def test_a_lookup_finds_no_schema_whose_messages_have_other_indexes(call):
-    found = look_up_descriptor(call)
-    assert found == 40403 or "message AEntry" in found["schema"], KNOWN_FAULT
+def test_avro_texts_that_earlier_releases_normalized_keep_their_ids_and_versions():
+    field = '{"type":"record","name":"A","fields":[{"name":"a","type":"double","default":%s,"p":%s}]}'
+    texts = [field % ("0", '{"b":1,"a":2}'), field % ("0.0", '{"a":2,"b":1}'), field % ("0", '{"a":2,"b":1}')]
+    call = MemoryRegistry(
+        records.schema_record(
+            records.Entry(subject="s", version=id, id=id, content=Content(schema_type="AVRO", text=text))
+        )
+        for id, text in enumerate(texts, 1)
+    )
+    for id, text in enumerate(texts, 1):
+        for path in ("s", "s/versions", f"new-{id}/versions"):
+            assert call(f"POST /subjects/{path}?normalize=true", schema=text.replace(",", ", "))["id"] == id
+    assert call("GET /subjects/s/versions") == [1, 2, 3]
 
 
 def test_an_avro_schema_with_its_import_inline_is_found(call):
@@ -375,24 +293,3 @@ def test_another_spelling_of_an_old_version_is_no_new_version(call):
     descriptors = {each: format.parse("PROTOBUF", spelled(each)).formatted("serialized") for each in (1, 10)}
     assert call("POST /subjects/s/versions", schemaType="PROTOBUF", schema=descriptors[10]) == {"id": 10}
     assert call("POST /subjects/s/versions", schemaType="PROTOBUF", schema=descriptors[1]) == {"id": 1}
-
-
-@known_fault
-@pytest.mark.long
-def test_a_request_that_computes_for_long_lets_other_requests_run(call, monkeypatch):
-    monkeypatch.setattr(app, "_PROCESSOR_TIME_S_MAX", 0.3)
-    old = {"type": "object", "patternProperties": {"^(a+)+$": {}}}
-    call("POST /subjects/s/versions", schema=json.dumps(old), schemaType="JSON")
-    change, turns = MemoryStore.change, []
-
-    async def change_beside_other_work(*arguments):
-        other_work = asyncio.get_running_loop().call_later(0.01, turns.append, "other work")
-        try:
-            return await change(*arguments)
-        finally:
-            other_work.cancel()
-
-    monkeypatch.setattr(MemoryStore, "change", change_beside_other_work)
-    new = old | {"properties": {"a" * 60 + "!": {"type": "string"}}}
-    assert call("POST /subjects/s/versions", schema=json.dumps(new), schemaType="JSON") == 42209
-    assert turns, KNOWN_FAULT

@@ -1,0 +1,54 @@
+"""Message indexes, by which a record names its type.
+
+protoc turns a map into a nested entry message at the place of the map field. Some serializers count these entries, and
+others skip them. So a file that declares a map before a nested message has two numberings.
+"""
+
+from collections.abc import Iterable, Iterator
+
+from google.protobuf.descriptor_pb2 import DescriptorProto
+
+from client.schemas.protobuf.elements import File, Message, entry_name, nested_messages
+
+#: The full name of each message that is no map entry, with its index in its parent.
+Indexes = frozenset[tuple[str, int]]
+
+
+def indexes_of(messages: Iterable[DescriptorProto], scope: str = "") -> Iterator[tuple[str, int]]:
+    for index, message in enumerate(messages):
+        if not message.options.map_entry:
+            yield f"{scope}.{message.name}", index
+            yield from indexes_of(message.nested_type, f"{scope}.{message.name}")
+
+
+def counts_entries(messages: Iterable[DescriptorProto]) -> bool:
+    """Return whether a map entry precedes another nested message, at any depth."""
+    for message in messages:
+        are_entries = [each.options.map_entry for each in message.nested_type]
+        if are_entries != sorted(are_entries) or counts_entries(message.nested_type):
+            return True
+    return False
+
+
+def place_entries(file: File) -> bool:
+    """Give the maps and groups of a parsed text the indexes that protoc gives them. Return whether a map has moved.
+
+    A text that spells out entry messages was printed from a descriptor, and has its indexes already.
+    """
+    messages = nested_messages(file)
+    for message in messages:
+        messages += nested_messages(message)
+    if any(option.name == ("map_entry",) for message in messages for option in message.options):
+        return False
+    return sum(map(_place_entries, messages)) > 0
+
+
+def _place_entries(message: Message) -> bool:
+    indexes = {name: index for index, name in enumerate(message.source_order)}
+    last_declared = max((indexes[each.name] for each in message.messages), default=-1)
+    has_moved = False
+    for field in message.all_fields():
+        if (field.key_type or field.group) and field.entry_index is None:
+            field.entry_index = indexes[field.type if field.group else entry_name(field.name)]
+            has_moved |= not field.group and field.entry_index < last_declared
+    return has_moved

@@ -1,0 +1,87 @@
+"""Protobuf files as each serializer sends them, and the records that it writes."""
+
+import base64
+import re
+from typing import NamedTuple
+
+from google.protobuf.descriptor_pb2 import FileDescriptorProto
+
+from client.schemas.records.protobuf_codec import ProtobufCodec
+from client.schemas.records.wire import write_path
+
+ENTRY = "message {0}Entry {{ option map_entry = true; string key = 1; string value = 2; }}"
+
+
+class Writer(NamedTuple):
+    #: "source" is a person or a pipeline with the `.proto` file. Python sends a descriptor, and Java its printed text.
+    spelling: str
+    normalize: bool
+
+    @property
+    def query(self):
+        return "?normalize=true" * self.normalize
+
+    def __str__(self):
+        return self.spelling + " normalize" * self.normalize
+
+
+WRITERS = [Writer(spelling, normalize) for spelling in ("source", "java", "python") for normalize in (False, True)]
+SOURCE, JAVA, JAVA_NORMALIZING, PYTHON = WRITERS[0], *WRITERS[2:5]
+SERIALIZERS = WRITERS[2:]
+
+
+class Box(NamedTuple):
+    """A file whose message Box declares these members in this order. A name in lower case is a map."""
+
+    members: tuple[str, ...] = ("tags", "Lid", "Base")
+    package: str = "t"
+
+    def request(self, writer):
+        texts = {"source": self._text, "java": self._printed, "python": self._serialized}
+        return {"schemaType": "PROTOBUF", "schema": texts[writer.spelling]()}
+
+    def misread(self, writer, text):
+        """Return the nested messages whose records a reader of `text` takes for another type."""
+        declared = [each for each in self.members if not each.islower()]
+        counted = declared if writer == JAVA_NORMALIZING else self.members
+        codec, wrong = ProtobufCodec(text, {}, None), []
+        for name in declared:
+            try:
+                read_as = codec.message_name(write_path((0, counted.index(name))))
+            except ValueError:
+                read_as = None
+            wrong += [name] * (read_as != f"{self.package}.Box.{name}")
+        return wrong
+
+    def descriptor(self):
+        file = FileDescriptorProto(name="box.proto", package=self.package, syntax="proto3")
+        box = file.message_type.add(name="Box")
+        for name in self.members:
+            nested = box.nested_type.add(name=f"{name.title()}Entry" if name.islower() else name)
+            for number, field in enumerate(("key", "value") if name.islower() else (name.lower(),), 1):
+                nested.field.add(name=field, number=number, type="TYPE_STRING", label="LABEL_OPTIONAL")
+            if name.islower():
+                nested.options.map_entry = True
+                field = box.field.add(name=name, number=len(box.field) + 1, type="TYPE_MESSAGE", label="LABEL_REPEATED")
+                field.type_name = f".{self.package}.Box.{nested.name}"
+        return file
+
+    def _text(self):
+        numbers = {name: number for number, name in enumerate(filter(str.islower, self.members), 1)}
+        members = (
+            f"map<string, string> {name} = {numbers[name]};"
+            if name in numbers
+            else f"message {name} {{ string {name.lower()} = 1; }}"
+            for name in self.members
+        )
+        return f'syntax = "proto3"; package {self.package}; message Box {{ {" ".join(members)} }}'
+
+    def _printed(self):
+        def spelled_out(match):
+            name = match[1].title()
+            return f"repeated .{self.package}.Box.{name}Entry {match[1]} = {match[2]}; {ENTRY.format(name)}"
+
+        return re.sub(r"map<string, string> (\w+) = (\d+);", spelled_out, self._text())
+
+    def _serialized(self):
+        return base64.b64encode(self.descriptor().SerializeToString()).decode()

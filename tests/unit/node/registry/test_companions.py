@@ -1,0 +1,239 @@
+"""Each numbering of a Protobuf file's messages has its own id, which the companion subject holds."""
+
+from itertools import permutations, product
+
+import pytest
+
+from client.schemas import format
+from cluster.diagnostics.rate_limited_log import WARNINGS_MAX
+from cluster.host.clock import SystemClock
+from node.registry import numberings
+from tests.unit.node.registry.memory import MemoryRegistry
+from tests.unit.node.registry.protobuf_files import JAVA, JAVA_NORMALIZING, PYTHON, SERIALIZERS, SOURCE, WRITERS, Box
+
+BOX, COMPANION = Box(), "s%23indexes"
+REGISTER, LOOK_UP = "/versions", ""
+
+
+@pytest.fixture
+def call():
+    return MemoryRegistry()
+
+
+def send(call, writer, route=REGISTER, box=BOX, subject="s", **fields):
+    return call(f"POST /subjects/{subject}{route}{writer.query}", **box.request(writer), **fields)
+
+
+def misread(call, writer, route=LOOK_UP, box=BOX, subject="s", **fields):
+    id = send(call, writer, route, box, subject, **fields)["id"]
+    return box.misread(writer, call(f"GET /schemas/ids/{id}?subject={subject}")["schema"])
+
+
+def as_stored_by_0_11(writer=SOURCE):
+    """Return a registry whose subject has one version and no companion."""
+    call, schema = MemoryRegistry(), format.parse("PROTOBUF", BOX.request(writer)["schema"])
+    call("PUT /mode", mode="IMPORT")
+    text = schema.normalized() if writer.normalize else schema.text
+    call("POST /subjects/s/versions", schemaType="PROTOBUF", schema=text, id=1)
+    call("PUT /mode", mode="READWRITE")
+    return call
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    "members",
+    [each for each in permutations(("Lid", "Base", "tags", "notes")) if each.index("tags") < each.index("notes")],
+    ids="-".join,
+)
+def test_every_serializer_is_read_right_after_every_registration(members, caplog):
+    box = Box(members)
+    for first in WRITERS[::2] + WRITERS[3:4]:
+        call = MemoryRegistry()
+        send(call, first, box=box)
+        log = list(call.store.log)
+        assert not any(misread(call, writer, LOOK_UP, box) for writer in SERIALIZERS)
+        assert call.store.log == log, "a lookup stores nothing"
+        assert not any(misread(call, writer, REGISTER, box) for writer in SERIALIZERS)
+    assert not caplog.text
+
+
+def test_the_subjects_own_normalize_does_not_change_the_indexes_that_java_writes(call):
+    call("PUT /config/s", normalize=True)
+    assert not misread(call, JAVA, REGISTER)
+
+
+@pytest.mark.parametrize("writer", WRITERS, ids=str)
+def test_a_file_without_a_map_before_a_message_takes_one_id(call, writer):
+    assert send(call, writer, box=Box(("Lid", "Base", "tags"))) == {"id": 1}
+    assert len(call.store.log) == 1
+
+
+def test_two_files_that_are_printed_alike_are_one_version_with_three_ids(call):
+    boxes = [Box(("tags", "Lid", "Base")), Box(("Lid", "tags", "Base"))]
+    assert [send(call, SOURCE, box=box) for box in 2 * boxes] == 4 * [{"id": 1}]
+    assert [send(call, PYTHON, LOOK_UP, box)["id"] for box in boxes] == [2, 3]
+
+
+def test_groups_and_deeper_maps_have_the_indexes_of_protoc(call):
+    text = "message A { message B { optional group G = 1 {} map<int32, A> m = 2; message C {} } }"
+    call("POST /subjects/s/versions", schemaType="PROTOBUF", schema=text)
+    file = format.parse("PROTOBUF", call("GET /schemas/ids/2")["schema"]).file_descriptor()
+    assert [each.name for each in file.message_types_by_name["A"].nested_types[0].nested_types] == ["G", "MEntry", "C"]
+
+
+def test_a_companion_takes_no_version_and_is_listed_only_with_deleted_versions(call):
+    send(call, SOURCE)
+    found = send(call, PYTHON, LOOK_UP)
+    assert (found["subject"], found["version"], found["id"]) == ("s", 1, 2)
+    assert call("GET /subjects") == call("GET /schemas/ids/2/subjects") == ["s"]
+    assert call("GET /schemas/ids/2/versions") == [{"subject": "s", "version": 1}]
+    assert [each["id"] for each in call("GET /schemas")] == call("GET /subjects/s/versions?deleted=true") == [1]
+    assert call("GET /subjects?deletedOnly=true") == []
+    assert call("GET /subjects?deleted=true") == ["s", "s#indexes"]
+    call("DELETE /subjects/s")
+    assert call("GET /subjects?deletedOnly=true") == ["s"]
+    assert call("GET /schemas/ids/2")["schema"] == found["schema"]
+
+
+def test_a_reader_finds_the_companion_of_another_context(call):
+    for text in ('"int"', '"long"'):
+        call("POST /subjects/other/versions", schema=text)
+    send(call, SOURCE, subject=":.x:s")
+    assert not misread(call, PYTHON)
+
+
+@pytest.mark.parametrize("mode", ["READONLY", "IMPORT"])
+def test_a_subject_that_takes_no_versions_still_gives_each_serializer_its_id(call, mode):
+    send(call, SOURCE)
+    call("PUT /mode/s?force=true", mode=mode)
+    log = list(call.store.log)
+    assert not any(misread(call, writer, route) for writer, route in product(SERIALIZERS, (REGISTER, LOOK_UP)))
+    assert call.store.log == log
+
+
+def test_the_writer_of_an_earlier_version_is_not_refused_for_its_indexes():
+    call = as_stored_by_0_11()
+    send(call, SOURCE, box=Box((*BOX.members, "Added")))
+    assert not misread(call, PYTHON, REGISTER)
+    assert call("GET /subjects/s/versions") == [1, 2]
+
+
+def test_a_new_version_that_only_adds_metadata_keeps_the_numberings(call):
+    send(call, SOURCE)
+    call("POST /subjects/s/versions", metadata={"properties": {"a": "b"}})
+    call("DELETE /subjects/s/versions/1")
+    assert not misread(call, PYTHON)
+    assert send(call, PYTHON, LOOK_UP)["metadata"] == {"properties": {"a": "b"}}
+
+
+@pytest.mark.parametrize(("first", "writer"), [(SOURCE, PYTHON), (JAVA_NORMALIZING, JAVA_NORMALIZING)], ids=str)
+def test_an_older_subject_warns_until_its_file_is_registered_again(first, writer, caplog):
+    call = as_stored_by_0_11(first)
+    assert send(call, writer, LOOK_UP)["id"] == 1
+    assert "version 1 of the subject s" in caplog.text
+    assert "register the client's .proto file again" in caplog.text
+    caplog.clear()
+    send(call, first)
+    assert not misread(call, writer)
+    assert (call("GET /subjects/s/versions"), call("GET /subjects/s/versions/1")["id"], caplog.text) == ([1], 1, "")
+
+
+def test_repeated_lookups_that_find_other_indexes_do_not_flood_the_log(caplog, monkeypatch):
+    monkeypatch.setattr(SystemClock, "now_ms", lambda _: 0)
+    call = as_stored_by_0_11()
+    for _ in range(WARNINGS_MAX + 1):
+        send(call, PYTHON, LOOK_UP)
+    assert caplog.text.count("will be misread") == WARNINGS_MAX
+
+
+def test_a_text_with_its_index_in_a_comment_is_not_given_to_a_descriptor(call):
+    as_stored_by_0_5_4 = BOX.request(SOURCE)["schema"].replace("tags = 1;", "tags = 1; // entry message at index 0\n")
+    assert call("POST /subjects/s/versions", schemaType="PROTOBUF", schema=as_stored_by_0_5_4) == {"id": 1}
+    assert "message TagsEntry" in send(call, PYTHON, LOOK_UP)["schema"]
+
+
+def test_a_companion_that_does_not_fit_into_the_batch_waits_for_the_next_registration(call, monkeypatch):
+    monkeypatch.setattr(numberings, "_BATCH_BYTES_MAX", 600)
+    assert (send(call, SOURCE), len(call.store.log)) == ({"id": 1}, 1)
+    assert (send(call, SOURCE), misread(call, PYTHON)) == ({"id": 1}, [])
+
+
+@pytest.mark.parametrize(
+    "purge",
+    ["DELETE /subjects/s?permanent=true", "DELETE /subjects/s/versions/1?permanent=true", "PUT /mode/s", "PUT /mode"],
+)
+def test_a_companion_goes_with_its_owner(call, purge):
+    send(call, SOURCE)
+    call("DELETE /subjects/s")
+    assert call(purge, mode="IMPORT") in (1, [1], {"mode": "IMPORT"})
+    assert (call("GET /subjects?deleted=true"), call("GET /schemas/ids/2")) == ([], 40403)
+
+
+def test_a_permanent_deletion_keeps_the_companions_of_the_remaining_versions(call):
+    later = Box((*BOX.members, "Added"))
+    send(call, SOURCE)
+    send(call, PYTHON)
+    send(call, SOURCE, box=later)
+    for version in (2, 1):
+        assert not misread(call, JAVA)
+        assert [call(f"DELETE /subjects/s/versions/{version}?permanent={each}") for each in (False, True)] == [
+            version
+        ] * 2
+    assert not misread(call, PYTHON, box=later)
+    assert ["Added" in each["schema"] for each in call("GET /schemas?deleted=true")] == [True, True]
+
+
+def test_a_companion_cannot_be_removed_while_its_owner_exists(call):
+    send(call, SOURCE)
+    for path in ("", "/versions/1"):
+        assert call(f"DELETE /subjects/{COMPANION}{path}?permanent=true") == 42206
+    assert call(f"PUT /mode/{COMPANION}", mode="IMPORT") == {"mode": "IMPORT"}
+    assert not misread(call, PYTHON)
+
+
+def test_a_companion_whose_owner_an_earlier_release_has_removed_can_be_deleted(call):
+    send(call, SOURCE)
+    del call.store.log[0]
+    assert call("GET /subjects?deletedOnly=true") == ["s#indexes"]
+    assert call(f"DELETE /subjects/{COMPANION}?permanent=true") == [1]
+
+
+def test_a_companion_does_not_keep_an_imported_version_of_its_subject(call):
+    call("PUT /config", compatibility="NONE")
+    call("POST /subjects/s/versions", schemaType="PROTOBUF", schema="message Other {}")
+    send(call, SOURCE, references=[{"name": "other.proto", "subject": "s", "version": 1}])
+    assert call("DELETE /subjects/s") == call("DELETE /subjects/s?permanent=true") == [1, 2]
+    assert call("GET /subjects?deleted=true") == []
+
+
+@pytest.mark.parametrize("step", [1, -1])
+def test_an_import_of_all_versions_copies_the_companion(call, step):
+    send(call, SOURCE)
+    exported, copy = call("GET /schemas?deleted=true"), MemoryRegistry()
+    copy("PUT /mode", mode="IMPORT")
+    for entry in 2 * exported[::step]:
+        path = f"/subjects/{entry['subject'].replace('#', '%23')}/versions"
+        assert copy(f"POST {path}?normalize=true", **entry) == {"id": entry["id"]}
+    assert copy("GET /subjects") == ["s"]
+    assert copy(f"DELETE /subjects/{COMPANION}/versions/1") == 1
+    assert copy("GET /schemas?deleted=true") == exported
+    assert send(copy, PYTHON, LOOK_UP) == send(call, PYTHON, LOOK_UP)
+
+
+def test_a_users_subject_with_the_name_of_a_companion_keeps_its_versions(call):
+    call(f"POST /subjects/{COMPANION}/versions", schema='"int"')
+    send(call, SOURCE)
+    assert not misread(call, PYTHON)
+    assert call("DELETE /subjects/s") == call("DELETE /subjects/s?permanent=true") == [1]
+    assert call(f"GET /subjects/{COMPANION}/versions?deleted=true") == [1]
+
+
+def test_only_a_lookup_ignores_the_custom_options_of_a_text(call):
+    plain, with_option = (f'syntax = "proto3"; message A {{ int32 a = 1{each}; }}' for each in ("", " [(unit) = 1]"))
+    call("POST /subjects/s/versions", schemaType="PROTOBUF", schema=plain)
+    assert call("POST /subjects/s", schemaType="PROTOBUF", schema=with_option)["id"] == 1
+    call("PUT /mode", mode="READONLY")
+    assert call("POST /subjects/s/versions", schemaType="PROTOBUF", schema=with_option) == 42205
+    call("PUT /mode", mode="READWRITE")
+    assert call("POST /subjects/s/versions", schemaType="PROTOBUF", schema=with_option) == {"id": 2}
+    assert call("POST /subjects/s", schemaType="PROTOBUF", schema=plain)["id"] == 1
