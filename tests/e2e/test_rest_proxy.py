@@ -669,6 +669,10 @@ def test_v3_creates_a_topic_once_and_refuses_a_wrong_one(proxy):
     assert proxy.call("GET", "/topics/made")["configs"]["retention.ms"] == "5000"
     placed = proxy.call("POST", path, {"topic_name": "placed", "replicas_assignments": {"0": [1], "1": [1]}})
     assert response.json()["partitions_count"] == placed["partitions_count"] == 2
+    counted = {"replicas_assignments": {"0": [1], "1": [1]}, "partitions_count": 2, "replication_factor": 1}
+    for wrong in ({"partitions_count": 3}, {"replication_factor": 2}):
+        assert proxy.code("POST", path, {"topic_name": "counted"} | counted | wrong) == 40002
+    assert proxy.call("POST", path, {"topic_name": "counted"} | counted)["partitions_count"] == 2
     for wrong in (body, {"topic_name": "a b"}, {"replication_factor": 2}, {"configs": [{"name": "a", "value": "1"}]}):
         assert proxy.code("POST", path, {"topic_name": "wrong"} | wrong) == 40002
     for wrong in (

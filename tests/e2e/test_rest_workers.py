@@ -24,7 +24,6 @@ from testkit.local.free_ports import free_ports
 from tests.e2e.cutting_link import cutting_link
 from tests.e2e.harness import BLUMFELD, blumfeld, running_cluster, wait_for
 from tests.e2e.test_rest_proxy import PAGE, Proxy
-from tests.known_faults import KNOWN_FAULT, known_fault
 
 MANUAL = {"auto.commit.enable": False}
 
@@ -115,18 +114,14 @@ def test_no_record_comes_again_to_a_caller_that_closes_each_connection(proxies, 
     assert read == list(range(20))
 
 
-@known_fault
-def test_a_group_that_has_never_committed_starts_at_the_end_each_time(proxies):
+def test_the_next_instance_of_a_group_that_has_never_committed_starts_at_the_first_position(proxies):
     proxy, topic = proxies["http"].api, proxies["http"].api.topic()
-    starts = []
-    for value in ("first", "second"):
-        uri = proxy.instance(topic, topic, **MANUAL, **{"auto.offset.reset": "latest"})
-        # Without a timeout, a first read waits for its group.
-        starts.append([each["value"] for each in proxy.call("GET", f"{uri}/records")])
-        proxy.write(topic, [value])
-        read_until(proxy, [uri], value)
-        proxy.call("DELETE", uri)
-    assert starts == [[], []], KNOWN_FAULT
+    settings = MANUAL | {"auto.offset.reset": "latest"}
+    first = proxy.instance(topic, topic, **settings)
+    wait_for(lambda: proxy.read(first, timeout=100) or proxy.committed(first, topic) or None, "the stored start")
+    proxy.call("DELETE", first)
+    proxy.write(topic, ["between the instances"])
+    read_until(proxy, [proxy.instance(topic, topic, **settings)], "between the instances")
 
 
 @pytest.mark.parametrize("is_automatic", [False, True])

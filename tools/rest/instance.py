@@ -219,6 +219,7 @@ class Instance(RebalanceListener):
         """Commit where reading has begun in partitions without a committed offset.
 
         Their next owner would otherwise apply auto.offset.reset again, and skip the records that have arrived since.
+        Differs from Confluent's proxy, which commits nothing unless automatic commits are on.
         """
         while self._without_start:
             async with self._ownership:

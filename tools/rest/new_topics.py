@@ -26,12 +26,20 @@ def read_new_topic(fields: dict[str, Any]) -> tuple[NewTopic, bool]:
     configs = {
         each.text("name"): each.without().get("value") for each in objects_of(body, "configs", ("name", "value"))
     }
+    partitions = body.number("partitions_count", BROKER_DEFAULT, low=BROKER_DEFAULT, high=INT32_MAX)
+    replicas = body.number("replication_factor", BROKER_DEFAULT, low=BROKER_DEFAULT, high=_INT16_MAX)
+    assignments = _assignments(fields.get("replicas_assignments") or {})
+    # Brokers refuse a count beside assignments, so only a count that contradicts them is passed on.
+    if assignments and partitions == len(assignments):
+        partitions = BROKER_DEFAULT
+    if {len(each) for each in assignments} == {replicas}:
+        replicas = BROKER_DEFAULT
     topic = NewTopic(
         name=body.text("topic_name"),
-        partitions=body.number("partitions_count", BROKER_DEFAULT, low=BROKER_DEFAULT, high=INT32_MAX),
-        replication_factor=body.number("replication_factor", BROKER_DEFAULT, low=BROKER_DEFAULT, high=_INT16_MAX),
+        partitions=partitions,
+        replication_factor=replicas,
         configs={name: _config_value(value) for name, value in configs.items() if value is not None},
-        assignments=_assignments(fields.get("replicas_assignments") or {}),
+        assignments=assignments,
     )
     return topic, body.flag("validate_only")
 

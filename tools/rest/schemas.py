@@ -85,7 +85,7 @@ class Schemas:
         registry = self._registry()
         if field not in self._decoders:
             self._decoders[field] = JsonDecoder(
-                registry, field, uses_avro_encoding=True, protobuf_names=self._protobuf_names
+                registry, field, uses_avro_encoding=True, protobuf_names=self._protobuf_names, always_names_type=True
             )
         try:
             # Eight bytes that start with a zero may be a long, which many keys are.

@@ -66,11 +66,18 @@ class JsonDecoder:
         *,
         uses_avro_encoding: bool = False,
         protobuf_names: str = "schema",
+        always_names_type: bool = False,
     ) -> None:
         self._registry = registry
         self._field = field
         self._codecs = SharedCodecs(
-            partial(codec_of, warn=warn, uses_avro_encoding=uses_avro_encoding, protobuf_names=protobuf_names)
+            partial(
+                codec_of,
+                warn=warn,
+                uses_avro_encoding=uses_avro_encoding,
+                protobuf_names=protobuf_names,
+                always_names_type=always_names_type,
+            )
         )
         self._known: dict[_Key, _Known] = {}
         #: (time, key, reason), oldest first. The key is None if the registry has failed as a whole.

@@ -18,16 +18,18 @@ def codec_of(
     *,
     uses_avro_encoding: bool = False,
     protobuf_names: str = "schema",
+    always_names_type: bool = False,
 ) -> Codec:
     """`message` names the Protobuf message that `encode_json` writes; by default the first. Raises ValueError.
 
     With `uses_avro_encoding`, the JSON of an Avro value is that of Avro's specification, and not the one for people.
     `protobuf_names` chooses the names of fields in decoded JSON: those of the "schema", their "json" names, or "both".
+    With `always_names_type`, that JSON has `@type` for every Protobuf message but the first.
     """
     if schema.schema_type == "PROTOBUF":
         from client.schemas.records.protobuf_codec import ProtobufCodec
 
-        return ProtobufCodec(schema.text, imports, message, protobuf_names)
+        return ProtobufCodec(schema.text, imports, message, protobuf_names, always_names_type=always_names_type)
     if message is not None:
         raise ValueError(f"only a Protobuf schema has messages, but this schema's type is {schema.schema_type}")
     if schema.schema_type == "AVRO":

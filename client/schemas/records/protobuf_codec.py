@@ -19,10 +19,22 @@ _FIRST: Final = (0,)
 
 
 class ProtobufCodec:
-    """See `Codec`. Values are messages. In JSON, `@type` names one that could be taken for the file's first."""
+    """See `Codec`. Values are messages.
 
-    def __init__(self, text: str, imports: Mapping[str, str], message: str | None, names: str = "schema") -> None:
+    In JSON, `@type` names a message that could be taken for the file's first, and with `always_names_type` any other.
+    """
+
+    def __init__(
+        self,
+        text: str,
+        imports: Mapping[str, str],
+        message: str | None,
+        names: str = "schema",
+        *,
+        always_names_type: bool = False,
+    ) -> None:
         self._names = names
+        self._always_names_type = always_names_type
         self._file = parse(text, imports, strict=False).file_descriptor()
         self._messages = dict(_messages(self._file))
         self._paths = {each.full_name: write_path(path) for path, each in self._messages.items()}
@@ -63,7 +75,8 @@ class ProtobufCodec:
             value, name = to_json(message, self._names), message.DESCRIPTOR.full_name
             if name != first.DESCRIPTOR.full_name and self._names_messages:
                 with suppress(Misfit):
-                    from_json(value, first())
+                    if not self._always_names_type:
+                        from_json(value, first())
                     value = {TYPE_KEY: name, **value}
             return dump_json(value)
         except RecursionError:
