@@ -74,7 +74,9 @@ class Numberings:
                 known = [version, *self._same_file(version, self._companions)]
                 numberings = {self._parse(each.content).indexes() for each in known}
                 for content in (replace(version.content, text=text) for text in texts):
-                    if (indexes := self._parse(content).indexes()) not in numberings:
+                    indexes = self._parse(content).indexes()
+                    # The request may have found the version although it has other custom options.
+                    if indexes not in numberings and self._same_file(version, [replace(version, content=content)]):
                         numberings.add(indexes)
                         missing.append(content)
         return missing
@@ -83,7 +85,7 @@ class Numberings:
         if not given_text:
             # A request without a text changes the newest version's metadata or rules.
             newest = self._state.versions(self._subject)[-1]
-            return [each.content.text for each in self._same_file(newest, self._companions)]
+            return [each.content.text for each in (newest, *self._same_file(newest, self._companions))]
         schema = self._parse(replace(version.content, text=in_protoc_order(given_text)))
         return [schema.descriptor_text(), schema.descriptor_text(skips_entries=True)] if schema.counts_entries else []
 

@@ -5,17 +5,15 @@ Methods raise RegistryError, and InvalidSchema for a text that cannot be parsed 
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
-from itertools import product
-from typing import TYPE_CHECKING, Final, NamedTuple, cast
+from typing import TYPE_CHECKING, Final, cast
 
 from client.schemas.format import IMPORTS_MAX, TEXT_BYTES_MAX, InvalidSchema, Schema
-from node.registry import companions, records, subjects
+from node.registry import companions, records, search, subjects
 from node.registry.configs import check_writable, config_in_scope, mode_in_scope
 from node.registry.content import (
     INT32_MAX,
     VERSION_PROPERTY,
     Content,
-    Json,
     check_rule_set,
     merge_metadata,
     merge_rule_sets,
@@ -25,7 +23,8 @@ from node.registry.errors import Code, RegistryError, no_schema
 from node.registry.parsing import SchemaCache, referenced_entry
 from node.registry.queries import LATEST, versions_of
 from node.registry.records import Change, Entry
-from node.registry.spellings import Leniency, respellings
+from node.registry.search import Sought
+from node.registry.spellings import Leniency
 from node.registry.state import State
 
 if TYPE_CHECKING:
@@ -34,16 +33,6 @@ if TYPE_CHECKING:
 
 #: A refusal quotes this much of the earlier version.
 _QUOTED_CHARS_MAX: Final = 10_000
-
-
-class _Sought(NamedTuple):
-    """The schema of a request, in canonical form."""
-
-    #: What a new version would store. In Protobuf, its messages have the indexes that the client writes.
-    content: Content
-    #: What releases up to 0.11 stored. It is searched for first, so that a client keeps its version.
-    former: Content
-    is_descriptor: bool = False
 
 
 class Subject:
@@ -66,7 +55,7 @@ class Subject:
     def look_up(self, request: Content, *, deleted: bool) -> Entry:
         """Return the version that is this schema, as it was given or as registering would complete it."""
         entries = versions_of(self._state, self._name, deleted=deleted)
-        entry = self._look_up(request, 0, entries, ignores_options=True)
+        entry = self._look_up(request, 0, entries, is_lookup=True)
         if entry is None:
             raise no_schema()
         return entry
@@ -90,7 +79,7 @@ class Subject:
             check_rule_set(request.rule_set)
             return self._decide_import(request, id, version)
         # Serializers register their schema at each start. An existing version needs no write, so no mode forbids it.
-        existing = self._look_up(request, version, candidates, ignores_options=False)
+        existing = self._look_up(request, version, candidates, is_lookup=False)
         if existing is not None and id in (None, existing.id):
             return Change(existing)
         check_writable(self._state, self._name)
@@ -98,17 +87,17 @@ class Subject:
             raise _not_permitted(f"Subject {self._name} is not in read-write mode: an import needs an id")
         raise _not_permitted(f"Subject {self._name} is not in import mode: leave out the id, or set the mode IMPORT")
 
-    def _look_up(self, request: Content, version: int, entries: list[Entry], *, ignores_options: bool) -> Entry | None:
-        found = self._find_leniently(request, version, entries, ignores_options=ignores_options)
+    def _look_up(self, request: Content, version: int, entries: list[Entry], *, is_lookup: bool) -> Entry | None:
+        found = self._find_leniently(request, version, entries, is_lookup=is_lookup)
         if found is None:
             return None
-        entry, content = found
-        return self._numberings().choose(entry, content) if content.schema_type == "PROTOBUF" else entry
+        entry, sought = found
+        return self._numberings().choose(entry, sought.content) if entry.content.schema_type == "PROTOBUF" else entry
 
     def _decide_register(self, request: Content, version: int, candidates: list[Entry], *, force: bool) -> Change:
         # What a subject already has is found even if a new schema would be refused as invalid.
         sought = self._sought(self._completed(request, version))
-        if (existing := self._find(sought, candidates, Leniency(self._normalizes))) is not None:
+        if (existing := search.find(sought, candidates, self._parse, Leniency(self._normalizes))) is not None:
             change = Change(existing)
         else:
             change = self._decide_new(request, sought, version, candidates, force=force)
@@ -117,7 +106,7 @@ class Subject:
         return self._numberings().decide_complete(change, request.text, sought.content)
 
     def _decide_new(
-        self, request: Content, sought: _Sought, version: int, candidates: list[Entry], *, force: bool
+        self, request: Content, sought: Sought, version: int, candidates: list[Entry], *, force: bool
     ) -> Change:
         content = sought.content
         if version > 0 and version != self._next_version():
@@ -125,7 +114,7 @@ class Subject:
         self._check_new(content, request.text or content.text)
         if not force and (messages := self._check(content, self._live)):
             # The writer of an earlier version must continue, even if its spelling cannot become a new version.
-            if (found := self._find_leniently(request, version, candidates, ignores_options=False)) is not None:
+            if (found := self._find_leniently(request, version, candidates, is_lookup=False)) is not None:
                 return Change(found[0])
             raise RegistryError(
                 Code.INCOMPATIBLE,
@@ -193,14 +182,14 @@ class Subject:
         number = version if version > 0 else self._next_version()
         return replace(content, metadata=with_version_property(metadata, number))
 
-    def _sought(self, request: Content, *, strict: bool = False) -> _Sought:
+    def _sought(self, request: Content, *, strict: bool = False) -> Sought:
         content, is_descriptor = self._canonical(request, strict=strict), False
         if content.schema_type == "PROTOBUF":
             from client.schemas.protobuf import linker
 
             is_descriptor = linker.is_descriptor(request.text)
         if not self._normalizes:
-            return _Sought(content, content, is_descriptor)
+            return Sought(content, content, is_descriptor)
         schema = self._cache.parse(self._state, self._name, replace(content, text=request.text), strict=strict)
         content = replace(content, references=tuple(sorted(set(content.references))))
         if content.schema_type == "PROTOBUF" and self._client_normalizes and not is_descriptor:
@@ -210,7 +199,7 @@ class Subject:
             text = schema.normalized()
         _check_size(text)
         former = replace(content, text=schema.normalized(sorts_values=False))
-        return _Sought(replace(content, text=text), former, is_descriptor)
+        return Sought(replace(content, text=text), former, is_descriptor)
 
     def _canonical(self, content: Content, *, strict: bool = False) -> Content:
         """Return the content with the canonical text, and a number for each referenced version."""
@@ -245,55 +234,19 @@ class Subject:
                 )
 
     def _find_leniently(
-        self, request: Content, version: int, entries: list[Entry], *, ignores_options: bool
-    ) -> tuple[Entry, Content] | None:
-        """Return the version that is this schema, as it was given or as registering would complete it, and the schema.
-
-        The version may have other message indexes. `ignores_options` ignores the custom options of a text too.
-        """
+        self, request: Content, version: int, entries: list[Entry], *, is_lookup: bool
+    ) -> tuple[Entry, Sought] | None:
+        """Search for the schema as it was given, and as registering would complete it."""
         forms, completed = [], self._completed(request, version)
-        if request.text:
+        # A registration must not evade the metadata and the rules that the config adds.
+        is_configured = any(name.endswith(("Metadata", "RuleSet")) for name in self._config)
+        if request.text and (is_lookup or not is_configured or completed == request):
             forms.append(self._sought(request))
-            if (number := request.property(VERSION_PROPERTY)) is not None:
-                entries = sorted(entries, key=lambda entry: entry.content.property(VERSION_PROPERTY) == number)
         if completed != request:
             forms.append(self._sought(completed))
-        for sought in forms:
-            for leniency in self._leniencies(sought, ignores_options=ignores_options):
-                if entry := self._find(sought, entries, leniency):
-                    return entry, sought.content
-        return None
-
-    def _leniencies(self, sought: _Sought, *, ignores_options: bool) -> Iterator[Leniency]:
-        """Yield the attempts of a search, the strictest first. The later ones find what Confluent's registry finds."""
-        yield (strict := Leniency(self._normalizes))
-        if sought.content.schema_type == "AVRO":
-            yield Leniency(normalize=True, ignore_dropped=self._normalizes)
-        elif sought.content.schema_type == "PROTOBUF":
-            yield strict._replace(ignore_indexes=True)
-            if ignores_options or sought.is_descriptor:
-                yield strict._replace(ignore_dropped=True)
-                yield strict._replace(ignore_dropped=True, ignore_indexes=True)
-
-    def _find(self, sought: _Sought, entries: list[Entry], leniency: Leniency) -> Entry | None:
-        """Return the last of `entries` that is this schema, if need be in another spelling."""
-        content, former = sought.content, sought.former
-        annotations = _annotations(content)
-        similar = [entry for entry in reversed(entries) if _annotations(entry.content) == annotations]
-        for each, entry in product((former, content), similar):
-            if (entry.content.text, entry.content.references) == (each.text, each.references):
-                return entry
-        others = [entry for entry in similar if content.references in ((), entry.content.references)]
-        matches = respellings(former, others, self._parse, leniency)
-        if content.schema_type == "AVRO" and self._normalizes:
-            # Two versions may differ only in what earlier releases did not normalize.
-            return min(
-                matches,
-                key=lambda entry: self._parse(entry.content).normalized(sorts_values=False) != former.text,
-                default=None,
-            )
-        found = next(matches, None)
-        return found or (None if content == former else next(respellings(content, others, self._parse, leniency), None))
+        if (number := request.property(VERSION_PROPERTY)) is not None:
+            entries = sorted(entries, key=lambda entry: entry.content.property(VERSION_PROPERTY) == number)
+        return search.find_leniently(forms, entries, self._parse, normalize=self._normalizes, is_lookup=is_lookup)
 
     def _numberings(self) -> "Numberings":
         """Protobuf's library is imported with the first schema that needs it."""
@@ -338,12 +291,6 @@ class Subject:
 
     def _parse(self, content: Content) -> Schema:
         return self._cache.parse(self._state, self._name, content)
-
-
-def _annotations(content: Content) -> tuple[str, Json | None, Json | None]:
-    """Return what two spellings of one schema must share."""
-    metadata = content.metadata and with_version_property(content.metadata, None)
-    return content.schema_type, metadata or None, content.rule_set or None
 
 
 def _check_size(text: str) -> None:

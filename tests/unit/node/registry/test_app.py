@@ -252,6 +252,15 @@ def test_the_writer_of_a_version_without_metadata_is_not_refused_for_inherited_m
         assert call("POST /subjects/s/versions", schema='"int"') == {"id": 1}
 
 
+def test_a_registration_does_not_get_a_version_without_the_rules_of_the_config(call):
+    for text in ('"int"', '"long"'):
+        call("POST /subjects/s/versions", schema=text)
+    call("PUT /config/s", overrideRuleSet={"domainRules": [RULE]})
+    assert call("POST /subjects/s/versions", schema='"int"') == 409
+    call("PUT /mode", mode="READONLY")
+    assert call("POST /subjects/s/versions", schema='"int"') == 42205
+
+
 def test_avro_texts_that_earlier_releases_normalized_keep_their_ids_and_versions():
     field = '{"type":"record","name":"A","fields":[{"name":"a","type":"double","default":%s,"p":%s}]}'
     texts = [field % ("0", '{"b":1,"a":2}'), field % ("0.0", '{"a":2,"b":1}'), field % ("0", '{"a":2,"b":1}')]

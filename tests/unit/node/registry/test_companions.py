@@ -24,9 +24,9 @@ def send(call, writer, route=REGISTER, box=BOX, subject="s", **fields):
     return call(f"POST /subjects/{subject}{route}{writer.query}", **box.request(writer), **fields)
 
 
-def misread(call, writer, route=LOOK_UP, box=BOX, subject="s", **fields):
-    id = send(call, writer, route, box, subject, **fields)["id"]
-    return box.misread(writer, call(f"GET /schemas/ids/{id}?subject={subject}")["schema"])
+def misread(call, writer, route=LOOK_UP, box=BOX):
+    id = send(call, writer, route, box)["id"]
+    return box.misread(writer, call(f"GET /schemas/ids/{id}")["schema"])
 
 
 def as_stored_by_0_11(writer=SOURCE):
@@ -99,7 +99,8 @@ def test_a_reader_finds_the_companion_of_another_context(call):
     for text in ('"int"', '"long"'):
         call("POST /subjects/other/versions", schema=text)
     send(call, SOURCE, subject=":.x:s")
-    assert not misread(call, PYTHON)
+    found = send(call, PYTHON, LOOK_UP, subject=":.x:s")
+    assert (found["id"], call("GET /schemas/ids/2?subject=s")["schema"]) == (2, found["schema"])
 
 
 @pytest.mark.parametrize("mode", ["READONLY", "IMPORT"])
@@ -118,9 +119,10 @@ def test_the_writer_of_an_earlier_version_is_not_refused_for_its_indexes():
     assert call("GET /subjects/s/versions") == [1, 2]
 
 
-def test_a_new_version_that_only_adds_metadata_keeps_the_numberings(call):
-    send(call, SOURCE)
-    call("POST /subjects/s/versions", metadata={"properties": {"a": "b"}})
+@pytest.mark.parametrize(("first", "query"), [(SOURCE, ""), (PYTHON, "?normalize=true")], ids=str)
+def test_a_new_version_that_only_adds_metadata_keeps_the_numberings(call, first, query):
+    send(call, first)
+    call(f"POST /subjects/s/versions{query}", metadata={"properties": {"a": "b"}})
     call("DELETE /subjects/s/versions/1")
     assert not misread(call, PYTHON)
     assert send(call, PYTHON, LOOK_UP)["metadata"] == {"properties": {"a": "b"}}
@@ -237,3 +239,10 @@ def test_only_a_lookup_ignores_the_custom_options_of_a_text(call):
     call("PUT /mode", mode="READWRITE")
     assert call("POST /subjects/s/versions", schemaType="PROTOBUF", schema=with_option) == {"id": 2}
     assert call("POST /subjects/s", schemaType="PROTOBUF", schema=plain)["id"] == 1
+
+
+def test_a_lookup_prefers_inherited_metadata_to_other_custom_options(call):
+    plain, with_option = (f'syntax = "proto3"; message A {{ int32 a = 1{each}; }}' for each in ("", " [(unit) = 1]"))
+    call("POST /subjects/s/versions", schemaType="PROTOBUF", schema=plain)
+    call("POST /subjects/s/versions", schemaType="PROTOBUF", schema=with_option, metadata={"properties": {"a": "b"}})
+    assert call("POST /subjects/s", schemaType="PROTOBUF", schema=with_option)["version"] == 2

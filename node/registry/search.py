@@ -1,0 +1,70 @@
+"""Decides which version of a subject is the schema of a request.
+
+New ways to match come after the older ones, so a request that has found a version keeps finding that version.
+"""
+
+from collections.abc import Callable
+from itertools import product
+from typing import NamedTuple
+
+from client.schemas.format import Schema
+from node.registry.content import Content, Json, with_version_property
+from node.registry.records import Entry
+from node.registry.spellings import Leniency, respellings
+
+
+class Sought(NamedTuple):
+    """The schema of a request, in canonical form."""
+
+    #: What a new version would store. In Protobuf, its messages have the indexes that the client writes.
+    content: Content
+    #: What releases up to 0.11 stored. It is searched for first, so that a client keeps its version.
+    former: Content
+    is_descriptor: bool = False
+
+
+def find(sought: Sought, entries: list[Entry], parse: Callable[[Content], Schema], leniency: Leniency) -> Entry | None:
+    """Return the last of `entries` that is this schema, if need be in another spelling."""
+    content, former = sought.content, sought.former
+    annotations = _annotations(content)
+    similar = [entry for entry in reversed(entries) if _annotations(entry.content) == annotations]
+    for each, entry in product((former, content), similar):
+        if (entry.content.text, entry.content.references) == (each.text, each.references):
+            return entry
+    others = [entry for entry in similar if content.references in ((), entry.content.references)]
+    matches = respellings(former, others, parse, leniency)
+    if content.schema_type == "AVRO" and leniency.normalize:
+        # Two versions may differ only in what earlier releases did not normalize.
+        return min(
+            matches, key=lambda it: parse(it.content).normalized(sorts_values=False) != former.text, default=None
+        )
+    found = next(matches, None)
+    return found or (None if content == former else next(respellings(content, others, parse, leniency), None))
+
+
+def find_leniently(
+    forms: list[Sought], entries: list[Entry], parse: Callable[[Content], Schema], *, normalize: bool, is_lookup: bool
+) -> tuple[Entry, Sought] | None:
+    """Return a version with which the writer of one of `forms` can work, and that form.
+
+    In Protobuf, the version may have other message indexes.
+    """
+    attempts = [(each, Leniency(normalize)) for each in forms]
+    for each in forms:
+        if each.content.schema_type == "AVRO":
+            # Confluent's registry ignores the order of properties even without `normalize`.
+            attempts.append((each, Leniency(normalize=True, ignore_dropped=normalize)))
+        elif each.content.schema_type == "PROTOBUF" and (is_lookup or each.is_descriptor):
+            # Confluent's registry drops the custom options of a descriptor, but not those of a text.
+            attempts.append((each, Leniency(normalize, ignore_dropped=True)))
+    for sought, leniency in attempts:
+        for ignore_indexes in (False, True) if sought.content.schema_type == "PROTOBUF" else (False,):
+            if entry := find(sought, entries, parse, leniency._replace(ignore_indexes=ignore_indexes)):
+                return entry, sought
+    return None
+
+
+def _annotations(content: Content) -> tuple[str, Json | None, Json | None]:
+    """Return what two spellings of one schema must share."""
+    metadata = content.metadata and with_version_property(content.metadata, None)
+    return content.schema_type, metadata or None, content.rule_set or None
