@@ -1,6 +1,7 @@
 """Several schema registries serve one topic."""
 
 import json
+import os
 import signal
 import ssl
 import subprocess
@@ -19,12 +20,20 @@ import pytest
 from blumfeld.testing import _wait_for, local_cluster
 from testkit.local.cluster import CONTROLLER_PORT_OFFSET
 from testkit.local.free_ports import free_ports
+from tests.releases import extract
+from tests.unit.node.registry.protobuf_files import JAVA, PYTHON, SERIALIZERS, SOURCE, Box
+
+BOX = Box()
+#: 0.11.0, the last release without companion subjects.
+BEFORE_COMPANIONS = "f2b0ca7b"
 
 
 @contextmanager
-def registry(servers):
-    command = [sys.executable, "-m", "blumfeld", "registry", "-b", servers, "--port", "0"]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+def registry(servers, source=None):
+    """`source` is the directory of another release."""
+    command = [sys.executable, "-P", "-m", "blumfeld", "registry", "-b", servers, "--port", "0"]
+    variables = os.environ | ({"PYTHONPATH": str(source)} if source else {})
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=variables) as process:
         try:
             yield process, process.stdout.readline().split()[-1]
         finally:
@@ -168,6 +177,43 @@ def test_a_restored_registry_goes_on_with_the_next_id(tmp_path):
         assert call(f"{new.schema_registry_url}/schemas/ids/1") == {"schema": '"int"'}
 
 
+def id_for(writer, url, subject, route=""):
+    return call(f"{url}/subjects/{subject}{route}{writer.query}", "POST", **BOX.request(writer))["id"]
+
+
+def is_read_right(writer, url, id):
+    return not BOX.misread(writer, call(f"{url}/schemas/ids/{id}")["schema"])
+
+
+@pytest.mark.parametrize("way", ["backup", "mirror"])
+def test_a_copy_of_a_registry_has_the_ids_of_both_numberings(tmp_path, way):
+    with local_cluster(1) as old, local_cluster(1) as new:
+        id_for(SOURCE, old.schema_registry_url, "s-value", "/versions")
+        source, destination = old.bootstrap_servers, new.bootstrap_servers
+        lines = {
+            "backup": [f"backup {tmp_path}/saved -b {source}", f"restore {tmp_path}/saved -b {destination}"],
+            "mirror": [f"mirror --from {source} -b {destination} --switch"],
+        }
+        for line in lines[way]:
+            subprocess.run([sys.executable, "-m", "blumfeld", *line.split()], check=True, stdout=subprocess.DEVNULL)
+        url = new.schema_registry_url
+        assert [id_for(writer, url, "s-value") for writer in SERIALIZERS] == [2, 1, 2, 2]
+        assert (is_read_right(PYTHON, url, 2), call(f"{url}/subjects")) == (True, ["s-value"])
+
+
+def test_a_release_without_companions_serves_their_ids_and_its_own_ids_stay(tmp_path):
+    source = extract(BEFORE_COMPANIONS, tmp_path)
+    with local_cluster(1) as cluster, registry(cluster.bootstrap_servers, source) as (_, old):
+        new = cluster.schema_registry_url
+        assert id_for(SOURCE, old, "s", "/versions") == id_for(PYTHON, old, "s") == id_for(PYTHON, new, "s") == 1
+        assert (id_for(SOURCE, new, "s", "/versions"), id_for(JAVA, new, "s")) == (1, 2)
+        assert (is_read_right(JAVA, old, 2), id_for(JAVA, old, "s"), call(f"{old}/subjects")) == (True, 1, ["s"])
+        assert call(f"{old}/subjects/other/versions", "POST", schema='"int"') == {"id": 3}
+
+        assert call(f"{old}/subjects/s", "DELETE") == call(f"{old}/subjects/s?permanent=true", "DELETE") == [1]
+        assert (id_for(SOURCE, old, "s", "/versions"), id_for(JAVA, new, "s")) == (4, 2)
+
+
 def test_a_secured_cluster_wants_logins_and_the_rights_on_the_topic(tmp_path, blumfeld):
     port = free_ports(2)
     listener = f"https://127.0.0.1:{port + 1}"
@@ -190,6 +236,14 @@ def test_a_secured_cluster_wants_logins_and_the_rights_on_the_topic(tmp_path, bl
         assert code("/mode/orders-value", "PUT", mode="IMPORT") == 40301
         assert code("/config", "PUT", compatibility="NONE") == 40301
         assert code("/config", "PUT", admin, compatibility="NONE") is None
+        assert code("/mode/orders-value", "PUT", mode=None) == 40301
+
+        # The owner's permission covers the companion, and a lookup needs none.
+        assert code("/subjects/orders-key/versions", "POST", **BOX.request(SOURCE)) is None
+        assert code("/subjects/other-key/versions", "POST", admin, **BOX.request(SOURCE)) is None
+        for subject in ("orders-key", "other-key"):
+            assert call(f"{url}/subjects/{subject}", "POST", "ann:secret-of-ann", tls, **BOX.request(JAVA))["id"] == 3
+        assert code("/subjects/orders-key%23indexes?permanent=true", "DELETE") == 40301
 
         blumfeld("down")
         blumfeld(
@@ -198,7 +252,7 @@ def test_a_secured_cluster_wants_logins_and_the_rights_on_the_topic(tmp_path, bl
         )
         assert register_when_listening(listener, tls=tls)["error_code"] == 401
         assert register_when_listening(listener, tls=tls, login="ann:secret-of-ann")["error_code"] == 40301
-        assert register_when_listening(listener, tls=tls, login=admin) == {"id": 2}
+        assert register_when_listening(listener, tls=tls, login=admin) == {"id": 4}
     finally:
         blumfeld("down")
 

@@ -3,6 +3,7 @@
 import asyncio
 import json
 import math
+import re
 from contextlib import asynccontextmanager
 from random import Random
 from typing import NamedTuple
@@ -17,9 +18,12 @@ from node.registry.topic import Topic
 from tests.sim.host import SimClock, SimRng
 from tests.sim.story_cluster import StoryCluster
 from tests.sim.world import bootstrap
+from tests.unit.node.registry.protobuf_files import SERIALIZERS, WRITERS, Box
 from tools.target import Target
 
 SUBJECTS = ("a", "b")
+#: The subject of Protobuf files that need two ids, and its companion.
+BOXES, COMPANION = "boxes", "boxes#indexes"
 #: Stands for more than a day: brokers close idle connections, forget producers, and remove tombstones.
 LONG_S = 12
 PROPERTIES = {
@@ -140,7 +144,7 @@ class Registries(StoryCluster):
         self.random, self.history, self.loop = Random(seed), History(), self.world.loop
         self._is_compacted = seed % 2 == 1
         self._first_pause_step = 1 + seed // 2 % 4
-        self._texts = []
+        self._texts, self._boxes = [], [Box(package="p0")]
 
     async def story(self, _):
         if self._is_compacted:
@@ -186,6 +190,11 @@ class Registries(StoryCluster):
         self.loop.kill(fresh.process)
         self.history.check_versions()
         assert listings[0] == listings[1] == listings[2] is not None, f"registry: the instances differ: {listings}"
+        owners, companions = (
+            {re.search(r"package (\w+)", it["schema"])[1] for it in listings[0] if it["subject"] == subject}
+            for subject in (BOXES, COMPANION)
+        )
+        assert owners == companions, f"registry: the files {owners} have the companions {companions}"
 
     # Faults
 
@@ -264,7 +273,26 @@ class Registries(StoryCluster):
                 if instance.process.alive:
                     await self.random.choice((self._change, self._read))(instance, self.random.choice(SUBJECTS))
 
-        await asyncio.gather(*map(client, 2 * instances))
+        await asyncio.gather(*map(client, 2 * instances), *map(self._use_boxes, instances))
+
+    async def _use_boxes(self, instance):
+        """Register a file, look it up, and sometimes delete a version. Each serializer's id must have its indexes."""
+        if self.random.random() < 0.5:
+            self._boxes.append(Box(package=f"p{len(self._boxes)}"))
+        box = self._boxes[-1]
+        for route, writers in (("/versions", WRITERS[::2]), ("", SERIALIZERS)):
+            writer = self.random.choice(writers)
+            if not instance.process.alive:
+                return
+            status, response = await instance.call(
+                f"POST /subjects/{BOXES}{route}{writer.query}", **box.request(writer)
+            )
+            if status == 200:
+                self.history.note_id(response["id"], response["schema"])
+                is_right = writer not in SERIALIZERS or not box.misread(writer, response["schema"])
+                assert is_right, f"registry: {writer} is misread with {response}"
+        if instance.process.alive and self.random.random() < 0.4:
+            await self._delete(instance, BOXES)
 
     async def _change(self, instance, subject):
         await self.random.choice((self._register, self._register, self._delete))(instance, subject)
@@ -307,7 +335,9 @@ class Registries(StoryCluster):
         if status != 200:
             return None
         for entry in listing:
-            self._note(began_s, entry)
+            self.history.note_id(entry["id"], entry["schema"])
+            if entry["subject"] in SUBJECTS:
+                self._note(began_s, entry)
         absent = {each.place for each in self.history.sightings} - {(it["subject"], it["version"]) for it in listing}
         self.history.sightings += [Sighting(began_s, self.loop.time(), place, None) for place in sorted(absent)]
         return listing
