@@ -22,8 +22,8 @@ blumfeld(nodes=3, settings={}, partitions=1, faults=False): the node count, serv
 proxy of blumfeld_cluster, and the partition count of blumfeld_topic and blumfeld_queue"""
 #: Kafka's maximum topic name length, minus the random suffix that makes the name unique.
 _NAME_LENGTH_MAX = 249 - 9
-#: Maximum number of controller decisions shown in a test's failure report.
-_DECISIONS_MAX = 50
+#: Maximum number of lines in a section of a test's failure report.
+_SECTION_LINES_MAX = 50
 
 
 class _ClusterSpec:
@@ -235,7 +235,7 @@ def _reset_first(request: "pytest.FixtureRequest") -> None:
 # An old-style hook wrapper, because older pytest versions support no other kind.
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item: pytest.Item, call: "pytest.CallInfo[None]") -> Generator[None, Any, None]:
-    """Add the controllers' decisions during a failed test, with their causes, to the test's report."""
+    """Add the controllers' decisions and the groups' rebalances during a failed test to the test's report."""
     report: pytest.TestReport = (yield).get_result()
     if call.when == "setup":
         _test_start_times[item] = call.start
@@ -243,17 +243,19 @@ def pytest_runtest_makereport(item: pytest.Item, call: "pytest.CallInfo[None]") 
         report.outcome, report.longrepr = "failed", error
     cluster: Cluster | None = (getattr(item, "funcargs", None) or {}).get("blumfeld_cluster")
     if report.failed and cluster is not None and cluster.is_local:
-        report.sections.append(("controller decisions during the test", _decisions(cluster, _test_start_times[item])))
+        since = _test_start_times[item]
+        report.sections.append(("controller decisions during the test", _section(cluster.decisions, since)))
+        report.sections.append(("group rebalances during the test", _section(cluster._rebalances, since)))
 
 
-def _decisions(cluster: "Cluster", since: float) -> str:
+def _section(lines_since: Callable[[float], list[str]], since: float) -> str:
     from blumfeld.testing import ClusterError
 
     try:
-        lines = cluster.decisions(since)
+        lines = lines_since(since)
     except ClusterError as error:
         return f"not available: {error}"
-    omitted = len(lines) - _DECISIONS_MAX
+    omitted = len(lines) - _SECTION_LINES_MAX
     if omitted > 0:
         lines[:omitted] = [f"... {omitted} more"]
     return "\n".join(lines) or "nothing"

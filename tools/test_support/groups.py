@@ -8,7 +8,7 @@ from client.admin.groups import GroupDescription
 from client.consumer.consumer import Consumer
 from client.errors import ClientError
 from client.wording import count
-from cluster.errors import ErrorCode
+from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from tools.target import Target
 from tools.test_support.topics import TopicAdmin, checked
@@ -110,3 +110,16 @@ async def evict(admin: Admin, group: str, names: Collection[str] = ()) -> list[s
         if error is not None and error.code is not ErrorCode.UNKNOWN_MEMBER_ID:
             raise error
     return [name for name, error in results.items() if error is None]
+
+
+async def describe_rebalances(admin: Admin, since_ms: int, timeout_ms: int) -> list[str]:
+    """Return one line for each cause of a rebalance since a wall time, oldest first. Raises KafkaError."""
+    names = [each.group_id for each in await admin.list_groups(timeout_ms=timeout_ms)]
+    events, unknown = [], []
+    for name, group in (await admin.describe_groups(names, timeout_ms=timeout_ms)).items():
+        if isinstance(group, KafkaError):
+            unknown.append(f"{name}: not available: {group}")
+        else:
+            events += [(each.timestamp, name, each.text) for each in group.history if each.timestamp >= since_ms]
+    events.sort(key=lambda event: event[0])
+    return [f"+{(when_ms - since_ms) / 1000:.3f} s  {name}: {text}" for when_ms, name, text in events] + unknown
