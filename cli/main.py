@@ -9,7 +9,7 @@ from typing import Any
 import click
 
 from cli.repeated_options import warn_of_repeated_options
-from cli.suggestions import check_command_exists
+from cli.suggestions import check_command_exists, with_kcat_hint
 from cluster import PACKAGE_PREFIX
 
 #: The sections of --help, each with its subcommands and their summaries.
@@ -18,6 +18,7 @@ _SECTIONS = {
         "demo": "Show a leader failover on three nodes in ten seconds.",
         "up": "Start a cluster on this machine.",
         "down": "Stop a local cluster.",
+        "logs": "Print or follow the logs of a local cluster.",
         "node": "Add, remove, kill, stop, pause, cut off nodes of a local cluster.",
     },
     "Records and topics": {
@@ -71,7 +72,7 @@ COMMANDS = {name: summary for section in _SECTIONS.values() for name, summary in
 
 #: Subcommand -> its module, for those that are not in `cli.NAME.command`.
 _MODULES = {
-    **dict.fromkeys(("demo", "up", "down", "node", "serve", "config", "completion"), "cli.nodes.commands"),
+    **dict.fromkeys(("demo", "up", "down", "logs", "node", "serve", "config", "completion"), "cli.nodes.commands"),
     **{name: f"cli.records.{name}" for name in ("produce", "consume", "replay", "cat")},
     **dict.fromkeys(("restore", "store"), "cli.backup.command"),
     "fault-proxy": "cli.fault.command",
@@ -79,7 +80,7 @@ _MODULES = {
 }
 #: The subcommands that start or signal processes, or lock files.
 _NEEDS_UNIX = {
-    *("demo", "up", "down", "run", "node", "chaos", "fault", "fault-proxy", "console", "registry", "verify"),
+    *("demo", "up", "down", "logs", "run", "node", "chaos", "fault", "fault-proxy", "console", "registry", "verify"),
     *("backup", "restore", "store", "mirror", "salvage", "serve", "config", "completion", "rest-proxy"),
 }
 #: Command -> what of it has the grade "preview" in the README.
@@ -144,6 +145,8 @@ class LazyGroup(click.Group):
     def invoke(self, ctx: click.Context) -> Any:
         try:
             return super().invoke(ctx)
+        except click.NoSuchOption as error:
+            raise with_kcat_hint(error) from None
         except ValueError as error:
             if _is_encoding_error(error):
                 raise click.UsageError("a name or value is not UTF-8: set your terminal's encoding to UTF-8") from None

@@ -1,8 +1,24 @@
-"""Suggests our commands for one that does not exist, such as `status` or rpk's `topic consume`."""
+"""Suggests our commands and options for those of other tools, such as rpk's `topic consume` or kcat's `-o`."""
 
 from difflib import get_close_matches
 
 import click
+
+#: By command and option of kcat, our way to do the same.
+_KCAT_OPTIONS = {
+    ("consume", "-o"): "use --from, as in: --from beginning",
+    ("consume", "-K"): r"use -f, as in: -f '%k:%s\n'",
+    ("produce", "-K"): "use -k, as in: -k :",
+}
+
+
+def with_kcat_hint(error: click.NoSuchOption) -> click.UsageError:
+    hint = error.ctx and _KCAT_OPTIONS.get((error.ctx.command.name or "", error.option_name))
+    if not hint:
+        return error
+    return click.UsageError(
+        f"No such option: {error.option_name} -> {hint}. `blumfeld cat` takes kcat's options.", error.ctx
+    )
 
 
 def check_command_exists(root: click.Group, context: click.Context, arguments: list[str]) -> None:

@@ -85,7 +85,7 @@ _MAIN_E2E = _in(
     test_failover.py::test_a_paused_leader_acknowledges_nothing_and_truncates_its_divergent_log
     test_format1.py test_format2.py test_format3.py test_format4.py test_format5.py test_format6.py test_format7.py
     test_format8.py test_second_start.py test_client_applications.py test_rest_proxy.py test_logins.py test_acls.py
-    test_generated_pytest_runs.py test_default_cluster.py
+    test_generated_pytest_runs.py test_default_cluster.py test_testing_page.py test_quiet_logs.py
     test_first_pages.py test_harness.py test_copies.py::test_every_command_is_compared_or_has_a_reason
     test_copies.py::test_a_copy_answers_like_its_source[0-by_backup]""",
 )

@@ -1,9 +1,10 @@
-"""The commands that run nodes: `serve`, `up`, `down` and `node ...`."""
+"""The commands that run nodes: `serve`, `up`, `down`, `logs` and `node ...`."""
 
 import os
 import sys
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -254,14 +255,22 @@ def demo(port: int | None) -> None:
 
 @click.command()
 @directory_option
-def down(directory: Path) -> None:
-    """Stop every node of a local cluster and keep its data."""
+@click.option("--purge", is_flag=True, help="Also delete the cluster's directory, if `up` has created it.")
+@click.option("-y", "--yes", is_flag=True, help="With --purge on a terminal, do not ask for confirmation.")
+def down(directory: Path, purge: bool, yes: bool) -> None:
+    """Stop every node of a local cluster. Its data stays, unless you pass --purge."""
+    from testkit.local import purge as purging
     from testkit.local.cluster import load, stop_all
     from testkit.local.console_process import stop_console
     from testkit.local.proxy_process import stop_proxy
     from testkit.local.registry_process import stop_registry
     from testkit.local.rest_proxy_process import stop_rest_proxy
 
+    if purge:
+        with reporting_errors("nothing was stopped or deleted"):
+            purging.check_purge(load(directory))
+        if not yes and sys.stdin.isatty():
+            click.confirm(f"Delete {directory}, with all records of the cluster?", abort=True, err=True)
     with reporting_errors("the cluster cannot be stopped"):
         cluster = load(directory)
         stop_console(cluster)
@@ -275,6 +284,36 @@ def down(directory: Path) -> None:
         click.echo(f"node {node_id} " + ("did not stop in time and was killed" if node_id in killed else "stopped"))
     if not running:
         click.echo("no node was running")
+    if purge:
+        with reporting_errors("the directory cannot be deleted"):
+            purging.purge(cluster)
+        click.echo(f"deleted {cluster.directory}")
+
+
+@click.command()
+@click.argument("node_id", metavar="[NODE]", type=int, required=False)
+@click.option("-f", "--follow", is_flag=True, help="Keep printing new lines, until Ctrl-C.")
+@directory_option
+def logs(node_id: int | None, follow: bool, directory: Path) -> None:
+    """Print the log of one node of a local cluster, or the logs of all nodes in the order of their times.
+
+    \b
+      blumfeld logs 2
+      blumfeld logs -f | grep WARNING
+    """
+    from cli.terminal import echo
+    from testkit.local.cluster import load
+    from testkit.local.node_logs import read_logs
+
+    def paths() -> list[Path]:
+        return [each.log_file for each in (cluster.reloaded().nodes if chosen is None else [chosen])]
+
+    with reporting_errors("the logs cannot be read"):
+        cluster = load(directory)
+        chosen = None if node_id is None else cluster.node(node_id)
+    with suppress(KeyboardInterrupt):
+        for line in read_logs(paths, follow=follow):
+            echo(line)
 
 
 @click.group()

@@ -36,9 +36,8 @@ def format_headline(view: TopicView, note: str = "") -> str:
 
 
 def format_created(view: TopicView, *, wide: bool, note: str) -> str:
-    return "\n".join(
-        (f"created {format_headline(view, note)}", f"guarantee  {view.guarantee}", _replicas(view, wide=wide))
-    )
+    guarantee = f"guarantee  {view.durability.summary()}; see: blumfeld topic describe {view.topic.name}"
+    return "\n".join((f"created {format_headline(view, note)}", guarantee, _replicas(view, wide=wide)))
 
 
 def format_description(view: TopicView, *, wide: bool, mirror: MirrorView | None = None) -> str:

@@ -9,6 +9,10 @@ from typing import Final
 SIZE_BYTES_MAX: Final = 10 * 2**20
 
 
+def previous_file(file: Path) -> Path:
+    return file.with_suffix(".previous.log")
+
+
 def rotate_if_full(file: Path) -> None:
     """Move the content of a full `NAME.log` to `NAME.previous.log`. The writers must have opened it for appending.
 
@@ -21,7 +25,7 @@ def rotate_if_full(file: Path) -> None:
         mode = file.stat().st_mode & 0o777
         with file.open("r+b") as source:
             try:
-                previous = os.open(file.with_suffix(".previous.log"), os.O_WRONLY | os.O_CREAT | os.O_TRUNC, mode)
+                previous = os.open(previous_file(file), os.O_WRONLY | os.O_CREAT | os.O_TRUNC, mode)
                 with open(previous, "wb") as target:
                     shutil.copyfileobj(source, target)
             finally:

@@ -20,6 +20,7 @@ import sys
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 
 from cluster.config.node import NodeConfig, node_config
@@ -110,6 +111,8 @@ class LocalCluster:
     faults_url: str | None = None
     proxy_servers: str | None = None
     rest_proxy_url: str | None = None
+    #: Whether `up` found no directory or an empty one, which `down --purge` may therefore delete.
+    owns_directory: bool = False
 
     @property
     def bootstrap_servers(self) -> str:
@@ -131,7 +134,7 @@ class LocalCluster:
 
     def save(self) -> None:
         """Write cluster.json with the current pids."""
-        content = {
+        content: dict[str, object] = {
             "cluster_id": self.cluster_id,
             "bootstrap_servers": self.bootstrap_servers,
             "schema_registry_url": self.schema_registry_url,
@@ -149,6 +152,8 @@ class LocalCluster:
         }
         if self.faults_url:
             content |= {"faults_url": self.faults_url, "proxy_servers": self.proxy_servers}
+        if self.owns_directory:
+            content["owns_directory"] = True
         temporary = self.directory / f".{CLUSTER_FILE}.{os.getpid()}"
         temporary.write_text(json.dumps(content, indent=2) + "\n")
         temporary.replace(self.directory / CLUSTER_FILE)
@@ -196,7 +201,8 @@ def load(directory: Path) -> LocalCluster:
         for node, entry in zip(nodes, content["nodes"], strict=True):
             _migrate_absolute_paths(node, Path(entry["dir"]))
         addresses = map(content.get, ("schema_registry_url", "faults_url", "proxy_servers", "rest_proxy_url"))
-        return LocalCluster(directory, content["cluster_id"], nodes, *addresses)
+        cluster = LocalCluster(directory, content["cluster_id"], nodes, *addresses)
+        return replace(cluster, owns_directory=content.get("owns_directory") is True)
     except FileNotFoundError:
         advice = f"check --dir, or create one with: blumfeld up --dir {shell_path(directory)}"
         raise ClusterError(f"{directory.absolute()} holds no cluster; {advice}") from None

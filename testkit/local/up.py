@@ -64,6 +64,7 @@ DEFAULT_NODES = 3
 READY_TIMEOUT_S = 30.0
 #: The number of lines at the end of a node's log that are searched for the reason it exited.
 LOG_LINES_MAX = 50
+_SECOND_CLUSTER = "\nfor a second cluster, use another --dir: blumfeld up --detach --dir DIR --port PORT"
 _print = partial(print, flush=True)
 
 
@@ -146,7 +147,7 @@ def run_up(
         if with_rest_proxy:
             cluster = start_rest_proxy(cluster, rest_proxy_port, detach=detach)
         cluster.save()
-        if is_default or cluster.nodes[0].port == DEFAULT_PORT:
+        if is_remembered := is_default or cluster.nodes[0].port == DEFAULT_PORT:
             remember(cluster.directory)
         count, elapsed_s = len(cluster.nodes), time.monotonic() - started_at
         # All is started before anything is printed, because the reader of a pipe may leave after one line.
@@ -170,6 +171,8 @@ def run_up(
         _print_servers(cluster, console_url, write)
         if is_default:
             write(f"directory: {directory}")
+        if not is_remembered:
+            write(f"to use this cluster, give every command: --dir {shell_path(directory)}")
         if detach:
             write(f"stop them with: blumfeld down --dir {shell_path(directory)}")
             return 0
@@ -261,20 +264,27 @@ def _find_or_create(
 ) -> LocalCluster:
     if not (directory / CLUSTER_FILE).exists():
         cluster_id = format_uuid(SystemRng().uuid())
-        return create(directory, nodes or DEFAULT_NODES, port or DEFAULT_PORT, cluster_id, settings)
+        is_unused = not directory.exists() or not any(directory.iterdir())
+        cluster = create(directory, nodes or DEFAULT_NODES, port or DEFAULT_PORT, cluster_id, settings)
+        cluster = replace(cluster, owns_directory=is_unused)
+        cluster.save()
+        return cluster
     cluster = load(directory)
+    # All projects share the default directory.
+    second = _SECOND_CLUSTER if directory == default_directory() else ""
     if nodes not in (None, len(cluster.nodes)):
         advice = "omit -n; `blumfeld node add` and `remove` change a running cluster"
-        raise ClusterError(f"{directory} holds a cluster of {len(cluster.nodes)} nodes, not {nodes}; {advice}")
+        raise ClusterError(f"{directory} holds a cluster of {len(cluster.nodes)} nodes, not {nodes}; {advice}{second}")
     if port not in (None, cluster.nodes[0].port):
-        raise ClusterError(f"{directory} holds a cluster on port {cluster.nodes[0].port}, not {port}; omit --port")
+        own_port = cluster.nodes[0].port
+        raise ClusterError(f"{directory} holds a cluster on port {own_port}, not {port}; omit --port{second}")
     stopped = [node.node_id for node in cluster.nodes if node.pid is None]
     if len(stopped) < len(cluster.nodes):
         advice = f"stop the cluster with: blumfeld down --dir {shell_path(directory)}"
         if stopped:
             start = f"blumfeld node start {stopped[0]} --dir {shell_path(directory)}"
             advice = f"start node {stopped[0]} with: {start}\nor {advice}"
-        raise ClusterError(f"the cluster in {directory} is already running; {advice}")
+        raise ClusterError(f"the cluster in {directory} is already running; {advice}{second}")
     if settings:
         reconfigure(cluster, settings)
     add_missing_leases(cluster.nodes)

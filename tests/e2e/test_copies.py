@@ -98,8 +98,8 @@ NOT_ASKED = {
         topic create, topic delete, topic delete-records, topic reassign, group delete, group evict, transaction abort,
         schema delete, schema register, cluster remove, cluster reset, cluster unregister, quorum add, quorum remove,
         user create, user delete, acl add, cluster give-up-history""",
-    "is about processes or their files": """demo, up, down, node, run, fault, chaos, console, serve, config, registry,
-        rest-proxy, salvage, completion""",
+    "is about processes or their files": """demo, up, down, logs, node, run, fault, chaos, console, serve, config,
+        registry, rest-proxy, salvage, completion""",
     "makes the copies": "backup, restore, store, mirror",
     "shows transactional ids, which no copy has": "transaction describe, transaction list",
 }

@@ -49,3 +49,20 @@ def test_commands_find_the_default_cluster_unless_an_address_is_given(shell, tmp
     shell(f"{up} | head -1")
     assert node_lock.owner(tmp_path / "anna's state/blumfeld/cluster/console")
     assert shell("blumfeld down").stdout == "node 1 stopped\n"
+
+
+def test_logs_prints_one_node_or_all_and_purge_deletes_only_what_up_has_created(shell, tmp_path):
+    (project := tmp_path / "project").mkdir()
+    (project / "store").mkdir()
+    for directory in ("lab", "project"):
+        shell(f"blumfeld up --detach -n 1 --secure --tiered --port {free_ports(1)} --dir {directory}")
+        try:
+            assert "broker 1 serves" in shell(f"blumfeld logs 1 --dir {directory}").stdout
+            assert "no node 2" in shell(f"blumfeld logs 2 --dir {directory}", 1).stderr
+            (notes := tmp_path / directory / "notes.txt").write_text("mine")
+            assert "nothing was stopped or deleted" in shell(f"blumfeld down --purge --dir {directory}", 1).stderr
+            notes.unlink()
+            shell(f"blumfeld down --purge --dir {directory}", int(directory == "project"))
+        finally:
+            shell(f"blumfeld down --dir {directory} || true")
+    assert ((tmp_path / "lab").exists(), (project / "store").exists()) == (False, True)

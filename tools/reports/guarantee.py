@@ -55,6 +55,18 @@ class Durability:
             return "ack"
         return "interval" if self.flush_messages < _NEVER or self.flush_ms < _NEVER else "os"
 
+    def summary(self) -> str:
+        """Return the most important part of `describe`, short enough for one line."""
+        min_isr = min(self.min_insync_replicas, self.replication_factor)
+        if self.replication_factor == 1:
+            return "one replica: records are lost with its disk"
+        if min_isr == 1:
+            return "acks=all may wait only for the leader, and lose records with its disk"
+        parts = [f"acks=all survives the loss of {count(min_isr - 1, 'disk')}"]
+        parts += ["replicas share one machine"] * bool(self.replicas_together)
+        parts += ["an unclean election may lose records"] * self.unclean_elections
+        return "; ".join(parts)
+
     def describe(self) -> str:
         sentences = (
             self._broker_loss_text(),

@@ -38,3 +38,11 @@ def test_salvage_names_a_file_that_it_cannot_read(tmp_path: Path) -> None:
 @pytest.mark.parametrize("command", ["node kill 2", "down", "chaos"])
 def test_a_command_for_local_clusters_says_what_to_do_with_containers(command: str) -> None:
     assert "docker compose kill" in CliRunner().invoke(main, command.split(), env={"BLUMFELD_DIR": None}).stderr
+
+
+@pytest.mark.parametrize(
+    ("line", "hint"), [("consume t -o beginning", "--from"), ("produce t -K :", "-k :"), ("consume t -K:", "-f '%k")]
+)
+def test_an_option_of_kcat_gets_a_hint(line, hint):
+    result = CliRunner().invoke(main, line.split())
+    assert (result.exit_code, hint in result.stderr) == (2, True)

@@ -25,9 +25,7 @@ def test_create_defaults_to_three_partitions_and_replicas_and_prints_the_guarant
     identity = format_uuid(fake.topics["orders"].topic_id)
     assert result.stdout.splitlines() == [
         f"created orders  id={identity}  partitions=3 rf=3 min.insync.replicas=2 (from rf) flush=os",
-        "guarantee  acks=all survives the loss of 1 disk; writes continue with 1 broker down; with 2 down they stop "
-        "and nothing acknowledged is lost. Failover needs 2 of the 3 controllers (nodes 1,2,3). "
-        "Power loss of every in-sync broker at once may lose unflushed records (flush.messages=1 prevents this).",
+        "guarantee  acks=all survives the loss of 1 disk; see: blumfeld topic describe orders",
         "P  LEADER  REPLICAS  ISR",
         "0  n1      1,2,3     1,2,3",
         "1  n2      2,3,1     2,3,1",
@@ -222,9 +220,12 @@ def test_a_full_disk_shows_in_the_list() -> None:
 
 def test_the_guarantee_follows_the_controllers_and_the_settings(fake: FakeCluster, run: Run) -> None:
     fake.controllers = {1: 0}
-    assert "the only controller (node 1)" in run("topic", "create", "orders").stdout
+    run("topic", "create", "orders")
+    assert "the only controller (node 1)" in run("topic", "describe", "orders").stdout
     fake.topics["orders"].configs["unclean.leader.election.enable"] = "true"
     assert "An unclean election may lose" in run("topic", "describe", "orders").stdout
+    created = run("topic", "create", "unsafe", "--config", "unclean.leader.election.enable=true").stdout
+    assert "1 disk; an unclean election may lose records; see" in created
 
 
 @pytest.mark.parametrize(("down", "copies"), [({3}, 3), ({2, 3}, 1)])
