@@ -103,8 +103,8 @@ test-long-untimed: $(VENV)/development
 e2e: $(VENV)/development
 	@$(RUN) promises main-e2e older-upgrades tools-e2e other-e2e
 
-## lint the console's page and test it in Chromium (needs Node.js, chromium); PICTURE=1 renews docs/console.png
-console: $(VENV)/development
+## test the console and the site in Chromium (needs Node.js, chromium); PICTURE=1 renews docs/console.png
+console: $(VENV)/development site
 	$(BIOME) ci
 	@$(BIN)/pip install --quiet --disable-pip-version-check -c constraints.txt $(PLAYWRIGHT)
 	$(if $(PICTURE),CONSOLE_PICTURE=docs/console.png) $(BIN)/pytest tests/console
@@ -349,9 +349,9 @@ $(PROTOC)/ready: Makefile
 	@$(PROTOC)/bin/pip install --quiet --disable-pip-version-check grpcio-tools==1.62.3
 	@touch $@
 
-$(SITE_TOOLS)/ready:
+$(SITE_TOOLS)/ready: Makefile
 	@$(PYTHON) -m venv $(SITE_TOOLS)
-	@$(SITE_TOOLS)/bin/pip install --quiet --disable-pip-version-check mkdocs==1.6.1
+	@$(SITE_TOOLS)/bin/pip install --quiet --disable-pip-version-check mkdocs==1.6.1 mkdocs-material==9.8.3
 	@touch $@
 
 # A helm that is on the PATH is used as it is.

@@ -2,7 +2,20 @@
 site_name: Blumfeld
 site_dir: build/site
 use_directory_urls: false
-theme: { name: readthedocs, highlightjs: false }
+theme:
+  name: material
+  # The site loads nothing from other hosts.
+  font: false
+  features: [content.code.copy, navigation.footer, navigation.tabs, navigation.top, search.highlight]
+  palette:
+    - media: "(prefers-color-scheme: light)"
+      scheme: default
+      toggle: { icon: material/weather-night, name: Switch to dark mode }
+    - media: "(prefers-color-scheme: dark)"
+      scheme: slate
+      toggle: { icon: material/weather-sunny, name: Switch to light mode }
+extra_css: [docs/site.css]
+markdown_extensions: [pymdownx.highlight, pymdownx.superfences, toc: { permalink: true }]
 hooks: [docs/site_files.py]
 not_in_nav: |
   /docs/README.md
@@ -11,20 +24,25 @@ not_in_nav: |
   /docs/adr/*
 validation: { omitted_files: warn, unrecognized_links: warn, anchors: warn }
 nav:
-  - README.md
-  - Using:
+  - Home: README.md
+  - Testing:
+      - docs/testing.md
+      - docs/ci.md
+      - docs/request-faults.md
+      - docs/lost-records.md
+  - Learning:
       - docs/tutorial.md
+      - docs/concepts.md
       - docs/clients.md
+      - docs/alternatives.md
       - examples/README.md
+  - Using:
       - docs/client.md
       - docs/queues.md
       - docs/schemas.md
       - docs/schema-records.md
       - docs/rest-proxy.md
       - docs/records.md
-      - docs/testing.md
-      - docs/lost-records.md
-      - docs/request-faults.md
       - docs/console.md
   - Operating:
       - docs/configuration.md
@@ -58,6 +76,7 @@ nav:
       - docs/client-reference.md
       - docs/protocol.md
       - docs/unsupported.md
+      - docs/grades.md
       - docs/glossary.md
   - Developing:
       - CONTRIBUTING.md

@@ -14,6 +14,8 @@ def on_files(files: Files, config: MkDocsConfig) -> Files:
     """Replace the files of docs/ by all pages and the files that they link to. The theme's files stay."""
     pages = {*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), ROOT / "examples/README.md", ROOT / "proto/README.md"}
     linked = {(page.parent / target).resolve() for page in pages for target in _LINK.findall(page.read_text())}
-    paths = sorted(path.relative_to(ROOT).as_posix() for path in pages | linked if path.is_file())
+    paths = sorted(
+        path.relative_to(ROOT).as_posix() for path in {*pages, *linked, ROOT / "docs/site.css"} if path.is_file()
+    )
     theme = [file for file in files if file.src_dir != config.docs_dir]
     return Files([*theme, *(File(path, str(ROOT), config.site_dir, config.use_directory_urls) for path in paths)])

@@ -1,4 +1,4 @@
-"""Every example in docs/testing.md runs as written."""
+"""Every example in docs/testing.md, docs/ci.md and docs/concepts.md runs as written."""
 
 import os
 import re
@@ -12,11 +12,12 @@ from cluster.config.keys import BROKER_KEYS
 from testkit.local.free_ports import free_ports
 from testkit.temporary.defaults import TEST_SETTINGS
 
-PAGE = (Path(__file__).parents[2] / "docs" / "testing.md").read_text()
+ROOT = Path(__file__).parents[2]
+PAGE = (ROOT / "docs" / "testing.md").read_text()
 
 
-def examples(language):
-    return re.findall(rf"```{language}\n(.*?)```", PAGE, re.DOTALL)
+def examples(language, page=PAGE):
+    return re.findall(rf"```{language}\n(.*?)```", page, re.DOTALL)
 
 
 def run(directory, *command, **variables):
@@ -32,6 +33,7 @@ def run(directory, *command, **variables):
 
 def test_the_tests_pass_as_one_project_with_the_settings_of_the_page(tmp_path):
     tests = [example for example in examples("python") if "def test" in example]
+    tests += examples("python", (ROOT / "README.md").read_text())
     for number, example in enumerate(tests):
         (tmp_path / f"test_{number}.py").write_text(example)
     (tmp_path / "pyproject.toml").write_text(*examples("toml"))
@@ -57,6 +59,15 @@ def test_the_commands_run(tmp_path):
     output = run(tmp_path, "sh", "-ec", commands)
     assert re.search(r"the tests connect to 127\.0\.0\.1:\d+,127", output)
     assert re.search(r"\nBOOTSTRAP_SERVERS=127\.0\.0\.1:\d+\n", output)
+
+
+@pytest.mark.parametrize(("page", "text"), [("ci.md", "run your tests against 127"), ("concepts.md", "\nhello\n")])
+def test_the_commands_of_the_short_pages_run(tmp_path, page, text):
+    commands = "".join(examples("sh", (ROOT / "docs" / page).read_text())).replace("29092", str(free_ports(3)))
+    try:
+        assert text in run(tmp_path, "sh", "-ec", commands)
+    finally:
+        run(tmp_path, "sh", "-c", "blumfeld down --dir kafka || true")
 
 
 def test_two_projects_get_a_cluster_each(tmp_path):

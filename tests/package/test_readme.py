@@ -13,7 +13,7 @@ BLOCKS = re.findall(r"```\w*\n(.*?)```", (ROOT / "README.md").read_text(), re.DO
 
 
 def test_the_demo_and_the_three_processes_run_as_printed(tmp_path):
-    targets, _docker, processes = BLOCKS
+    targets, _docker, processes, _test = BLOCKS
     demo, tests = targets.splitlines()
     assert tests.partition("#")[0].strip() in (ROOT / ".ci" / "run").read_text().splitlines()
     for name in run("git", "ls-files", cwd=ROOT).splitlines():
