@@ -4,10 +4,12 @@
     python bench/clients.py --bootstrap 127.0.0.1:9092      measure on a running cluster
 
 The clients take turns, each in its own process. A record has a UUID as its key, two headers, and JSON as its value.
-Producers use acks=all, idempotence, one batch size and a linger of 5 ms. With --defaults, each keeps its own settings.
+Each client keeps its default settings. With --tuned, producers use acks=all, idempotence, one batch size and a linger
+of 5 ms. They send without looking at the results (produce), with a callback for each record (callback), flush and read
+each result after 1,000 records (results), or send records without a key (keyless).
 Consumers read the key, value and headers of records that librdkafka has written, without a group: many in each call
 (consume), or one (iterate).
-Each figure is the median of the runs, in records per second of the client's processor time, with all its threads.
+Each figure is the median of the runs, in records per second of the client's CPU time, with all its threads.
 """
 
 import argparse
@@ -30,9 +32,9 @@ from confluent_kafka.cimpl import NewTopic
 from local import local_cluster
 
 PORT = 22410
-PARTITIONS = 3
 LINGER_MS = 5
 POLL_RECORDS = 500
+RESULT_RECORDS = 1000
 REFERENCE = "confluent-kafka"
 
 
@@ -44,23 +46,35 @@ class Run:
     size: int
     batch_size: int
     keeps_defaults: bool
+    partitions: int
+    action: str
+    acknowledged: int = 0
 
     def tuned(self, **settings: Any) -> dict[str, Any]:
         """Return the settings that make the producers alike."""
         return {} if self.keeps_defaults else {"enable_idempotence": True, "linger_ms": LINGER_MS, **settings}
 
-    def records(self) -> Iterator[tuple[bytes, bytes, Any]]:
+    def records(self) -> Iterator[tuple[bytes | None, bytes, Any]]:
         """Return the key, the value and the headers of each record."""
         keys = [str(uuid.uuid4()) for _ in range(10_000)]
         samples = [
             (
-                key.encode(),
+                None if self.action == "keyless" else key.encode(),
                 json.dumps({"id": key, "note": "x" * (self.size - len(json.dumps({"id": key, "note": ""})))}).encode(),
                 [("content-type", b"application/json"), ("trace-id", uuid.uuid4().hex.encode())],
             )
             for key in keys
         ]
         return islice(cycle(samples), self.count)
+
+    def chunks(self, records: Iterator[Any]) -> Iterator[Iterator[Any]]:
+        return (islice(records, RESULT_RECORDS) for _ in range(0, self.count, RESULT_RECORDS))
+
+    def on_delivery(self, metadata: Any, error: Any) -> None:
+        self.acknowledged += error is None and metadata.offset >= 0
+
+    def on_confluent_delivery(self, error: Any, message: Any) -> None:
+        self.acknowledged += error is None and message.offset() >= 0
 
     def read(self, records: Iterable[Any]) -> None:
         assert sum(1 for each in islice(records, self.count) if each.key and each.value and each.headers) == self.count
@@ -76,12 +90,19 @@ def timed() -> Iterator[None]:
 async def produce_blumfeld(run: Run) -> None:
     from client import Producer
 
-    topic, records = run.topic, run.records()
+    topic, records, on_delivery = run.topic, run.records(), run.on_delivery if run.action == "callback" else None
     async with Producer(bootstrap_servers=run.bootstrap, **run.tuned(batch_size=run.batch_size)) as producer:
         await producer.partitions_for(topic)
         with timed():
+            for chunk in run.chunks(records) if run.action == "results" else ():
+                deliveries = [
+                    await producer.send(topic, value, key=key, headers=headers) for key, value, headers in chunk
+                ]
+                await producer.flush()
+                for each in deliveries:
+                    run.acknowledged += (await each).offset >= 0
             for key, value, headers in records:
-                await producer.send(topic, value, key=key, headers=headers)
+                await producer.send(topic, value, key=key, headers=headers, on_delivery=on_delivery)
             await producer.flush()
     assert producer.counters.acknowledged == run.count, producer.counters
 
@@ -89,28 +110,43 @@ async def produce_blumfeld(run: Run) -> None:
 def produce_blocking(run: Run) -> None:
     from client.sync import Producer
 
+    topic, records, on_delivery = run.topic, run.records(), run.on_delivery if run.action == "callback" else None
     with Producer(bootstrap_servers=run.bootstrap, **run.tuned(batch_size=run.batch_size)) as producer:
-        send_all(run, producer)
+        producer.partitions_for(topic)
+        with timed():
+            for chunk in run.chunks(records) if run.action == "results" else ():
+                futures = [producer.send(topic, value, key=key, headers=headers) for key, value, headers in chunk]
+                producer.flush()
+                for each in futures:
+                    run.acknowledged += each.result().offset >= 0
+            for key, value, headers in records:
+                producer.send(topic, value, key=key, headers=headers, on_delivery=on_delivery)
+            producer.flush()
     assert producer.counters.acknowledged == run.count, producer.counters
 
 
-def send_all(run: Run, producer: Any) -> None:
-    topic, records = run.topic, run.records()
-    producer.partitions_for(topic)
-    with timed():
-        for key, value, headers in records:
-            producer.send(topic, value, key=key, headers=headers)
-        producer.flush()
-
-
 def produce_confluent(run: Run) -> None:
-    topic, records = run.topic, run.records()
+    def collect(error: Any, message: Any) -> None:
+        results.append((error, message))
+
+    results: list[tuple[Any, Any]] = []
+    topic, records, on_delivery = run.topic, run.records(), run.on_confluent_delivery
     settings = {name.replace("_", "."): value for name, value in run.tuned(batch_size=run.batch_size).items()}
     producer = confluent_kafka.Producer(
         {"bootstrap.servers": run.bootstrap, "queue.buffering.max.messages": run.count, **settings}
     )
     producer.list_topics(topic)
     with timed():
+        for chunk in run.chunks(records) if run.action == "results" else ():
+            for key, value, headers in chunk:
+                producer.produce(topic, value, key=key, headers=headers, on_delivery=collect)
+            assert not producer.flush(60)
+            for error, message in results:
+                run.acknowledged += error is None and message.offset() >= 0
+            results.clear()
+        for key, value, headers in records if run.action == "callback" else ():
+            producer.produce(topic, value, key=key, headers=headers, on_delivery=on_delivery)
+            producer.poll(0)
         for key, value, headers in records:
             producer.produce(topic, value, key=key, headers=headers)
         assert not producer.flush(60)
@@ -134,7 +170,12 @@ def produce_kafka_python(run: Run) -> None:
     import kafka
 
     producer = kafka.KafkaProducer(bootstrap_servers=run.bootstrap, **run.tuned(batch_size=run.batch_size))
-    send_all(run, producer)
+    topic, records = run.topic, run.records()
+    producer.partitions_for(topic)
+    with timed():
+        for key, value, headers in records:
+            producer.send(topic, value, key=key, headers=headers)
+        producer.flush()
     producer.close()
 
 
@@ -142,7 +183,7 @@ async def consume_blumfeld(run: Run, *, iterates: bool = False) -> None:
     from client import Consumer, TopicPartition
 
     async with Consumer(bootstrap_servers=run.bootstrap, auto_offset_reset="earliest") as consumer:
-        consumer.assign([TopicPartition(run.topic, number) for number in range(PARTITIONS)])
+        consumer.assign([TopicPartition(run.topic, number) for number in range(run.partitions)])
         await read_async(run, consumer, iterates)
 
 
@@ -150,7 +191,7 @@ async def consume_aiokafka(run: Run, *, iterates: bool = False) -> None:
     import aiokafka
 
     async with aiokafka.AIOKafkaConsumer(bootstrap_servers=run.bootstrap, auto_offset_reset="earliest") as consumer:
-        consumer.assign([aiokafka.TopicPartition(run.topic, number) for number in range(PARTITIONS)])
+        consumer.assign([aiokafka.TopicPartition(run.topic, number) for number in range(run.partitions)])
         await read_async(run, consumer, iterates)
 
 
@@ -171,7 +212,7 @@ def consume_blocking(run: Run, *, iterates: bool = False) -> None:
     from client.sync import Consumer
 
     with Consumer(bootstrap_servers=run.bootstrap, auto_offset_reset="earliest") as consumer, timed():
-        consumer.assign([TopicPartition(run.topic, number) for number in range(PARTITIONS)])
+        consumer.assign([TopicPartition(run.topic, number) for number in range(run.partitions)])
         run.read(consumer if iterates else chain.from_iterable(iter(lambda: consumer.poll(1000), None)))
 
 
@@ -180,7 +221,7 @@ def consume_kafka_python(run: Run, *, iterates: bool = False) -> None:
 
     consumer = kafka.KafkaConsumer(bootstrap_servers=run.bootstrap, auto_offset_reset="earliest")
     with timed():
-        consumer.assign([kafka.TopicPartition(run.topic, number) for number in range(PARTITIONS)])
+        consumer.assign([kafka.TopicPartition(run.topic, number) for number in range(run.partitions)])
         polls = iter(lambda: consumer.poll(timeout_ms=1000, max_records=POLL_RECORDS).values(), None)
         run.read(consumer if iterates else chain.from_iterable(chain.from_iterable(polls)))
     consumer.close()
@@ -191,7 +232,7 @@ def consume_confluent(run: Run, *, iterates: bool = False) -> None:
     settings = {"bootstrap.servers": run.bootstrap, "fetch.queue.backoff.ms": 10}
     consumer = confluent_kafka.Consumer({**settings, "group.id": "unused", "enable.auto.commit": False})
     with timed():
-        consumer.assign([confluent_kafka.TopicPartition(run.topic, number, 0) for number in range(PARTITIONS)])
+        consumer.assign([confluent_kafka.TopicPartition(run.topic, number, 0) for number in range(run.partitions)])
         polls = (consumer.consume(min(POLL_RECORDS, left)) for left in range(run.count, 0, -POLL_RECORDS))
         records = islice(iter(consumer.poll, None) if iterates else chain.from_iterable(polls), run.count)
         assert sum(1 for each in records if each.key() and each.value() and each.headers()) == run.count
@@ -205,20 +246,24 @@ CLIENTS: dict[str, tuple[Callable[..., Any], Callable[..., Any]]] = {
     "aiokafka": (produce_aiokafka, consume_aiokafka),
     "kafka-python": (produce_kafka_python, consume_kafka_python),
 }
-ACTIONS = ("produce", "consume", "iterate")
+READING = ("consume", "iterate")
+#: These are measured only for Blumfeld's clients and the reference.
+WITH_RESULTS = ("callback", "results")
+ACTIONS = ("produce", *WITH_RESULTS, "keyless", *READING)
 
 
-def work(action: str, client: str, run: Run) -> None:
-    produce, consume = CLIENTS[client]
-    if coroutine := produce(run) if action == "produce" else consume(run, iterates=action == "iterate"):
+def work(client: str, run: Run) -> None:
+    (produce, consume), action = CLIENTS[client], run.action
+    if coroutine := consume(run, iterates=action == "iterate") if action in READING else produce(run):
         asyncio.run(coroutine)
+    assert action not in WITH_RESULTS or run.acknowledged == run.count
 
 
 @contextmanager
-def fresh_topic(bootstrap: str) -> Iterator[str]:
+def fresh_topic(bootstrap: str, partitions: int) -> Iterator[str]:
     name = f"bench-{uuid.uuid4().hex[:8]}"
     admin = AdminClient({"bootstrap.servers": bootstrap})
-    admin.create_topics([NewTopic(name, num_partitions=PARTITIONS, replication_factor=1)])[name].result(20)
+    admin.create_topics([NewTopic(name, num_partitions=partitions, replication_factor=1)])[name].result(20)
     try:
         yield name
     finally:
@@ -226,18 +271,19 @@ def fresh_topic(bootstrap: str) -> Iterator[str]:
 
 
 def measure(bootstrap: str, topic: str, action: str, client: str) -> float:
-    """Run a client in its own process, and return its processor seconds."""
+    """Run a client in its own process, and return its CPU time in seconds."""
     command = [sys.executable, *sys.argv, "--bootstrap", bootstrap, "--work", action, client, topic]
     return float(subprocess.run(command, check=True, stdout=subprocess.PIPE, timeout=600).stdout)
 
 
 def compare(bootstrap: str, given: argparse.Namespace) -> None:
     settings = "default settings" if given.defaults else f"batches of {given.batch_size}"
-    print(f"{given.count:,} records of {given.size} bytes, {settings}, medians of {given.runs}")
+    print(f"{given.count:,} records of {given.size} B, {given.partitions} partitions, {settings}, {given.runs} runs")
     for action in given.actions:
-        seconds: dict[str, list[float]] = {client: [] for client in (*given.clients, REFERENCE)}
-        with fresh_topic(bootstrap) as topic:
-            if action != "produce":
+        clients = [each for each in given.clients if action not in WITH_RESULTS or each.startswith("blumfeld")]
+        seconds: dict[str, list[float]] = {client: [] for client in (*clients, REFERENCE)}
+        with fresh_topic(bootstrap, given.partitions) as topic:
+            if action in READING:
                 measure(bootstrap, topic, "produce", REFERENCE)
             for _ in range(given.runs):
                 for client, results in seconds.items():
@@ -256,12 +302,15 @@ def main() -> None:
     parser.add_argument("--count", type=int, default=200_000)
     parser.add_argument("--size", type=int, default=200)
     parser.add_argument("--batch-size", type=int, default=128 * 1024)
-    parser.add_argument("--defaults", action="store_true")
+    parser.add_argument("--partitions", type=int, default=3)
+    parser.add_argument("--defaults", action="store_true", default=True)
+    parser.add_argument("--tuned", action="store_false", dest="defaults")
     parser.add_argument("--runs", type=int, default=3)
     given = parser.parse_args()
     if given.work:
         action, client, topic = given.work
-        work(action, client, Run(given.bootstrap, topic, given.count, given.size, given.batch_size, given.defaults))
+        settings = given.count, given.size, given.batch_size, given.defaults, given.partitions
+        work(client, Run(given.bootstrap, topic, *settings, action))
     elif given.bootstrap:
         compare(given.bootstrap, given)
     else:

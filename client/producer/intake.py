@@ -23,9 +23,10 @@ from client.errors import closed_error, failure, timed_out
 from client.network.client import Cluster
 from client.network.metadata import TopicMetadata
 from client.network.retry import Deadline
+from client.producer.buffer_memory import APPENDED_BYTES
 from client.producer.delivery import ON_DELIVERY_BYTES, Delivery, OnDelivery
 from client.producer.encoder import HeaderPairs, RecordEncoder
-from client.producer.open_batches import APPENDS_IN_C, append_to_open
+from client.producer.open_batches import APPENDS_IN_C, OpenBatch, append_to_open
 from client.producer.partitioner import StickyPartition, hash_key, partition_by_name
 from client.producer.sender import Sender
 from client.producer.transactions import Phase, Transactions
@@ -62,7 +63,7 @@ class _Waiting:
 
 
 class Intake:
-    """A record that `append` declines goes through `prepare`, in the caller's thread, and `admit`, on the loop."""
+    """A record that no open batch takes goes through `prepare`, in the caller's thread, and `admit`, on the loop."""
 
     def __init__(
         self,
@@ -81,6 +82,7 @@ class Intake:
         self._partitioner = partitioner
         self._uses_murmur2 = partitioner is None and config.partitioner == "murmur2_random"
         self._open = sender.open_batches.by_topic
+        self._totals = sender.open_batches.totals
         self._clock = cluster.clock
         #: Whether `append_to_open` can do the work of `prepare`.
         self.skips_prepare = APPENDS_IN_C and self._uses_murmur2 and not encoder.has_serializer
@@ -93,36 +95,20 @@ class Intake:
         sender.on_room = self._append_waiting
         cluster.subscribe(self._on_metadata)
 
-    def append(
-        self,
-        topic: str,
-        key: Any,
-        value: Any,
-        partition: int | None,
-        timestamp_ms: int | None,
-        headers: HeaderPairs,
-        on_delivery: OnDelivery | None,
+    def append_keyless(
+        self, topic: str, batches: list[OpenBatch | None], record: Any, extra_bytes: int
     ) -> Delivery | None:
-        """Put the arguments of `Producer.send` into an open batch, or change nothing and return None.
-
-        The caller adds `on_delivery` to the delivery. Raises KafkaError if the transaction has failed or is ending.
-        """
-        if (
-            not self.skips_prepare
-            or (key is None and partition is None)
-            or not (on_delivery is None or callable(on_delivery))
-            or type(topic) is not str
-            or (batches := self._open.get(topic)) is None
-        ):
+        """Like `append_to_open`, for the partition that a record without a key sticks to. Any thread may call it."""
+        if (routes := self._routes.get(topic)) is None or (sticky := routes.sticky).remaining_bytes <= 0:
             return None
-        if self._transactions is not None:
-            # The partition of an open batch has joined this transaction, as no batch outlasts its transaction.
-            self._transactions.check_open()
-        record = key, value, self._clock.wall_ms() if timestamp_ms is None else timestamp_ms, headers
-        return append_to_open(batches, partition, record, 0 if on_delivery is None else ON_DELIVERY_BYTES)
+        totals = self._totals
+        before_bytes = totals[APPENDED_BYTES]
+        if (delivery := append_to_open(batches, sticky.current, record, extra_bytes)) is not None:
+            sticky.remaining_bytes -= totals[APPENDED_BYTES] - before_bytes - extra_bytes
+        return delivery
 
     def append_prepared(self, send: Send) -> Delivery | None:
-        """Like `append`, for the result of `prepare`. Any thread may call it if the append is made in C."""
+        """Put the result of `prepare` into an open batch, or return None. In C, any thread may call it."""
         target, _, record, topic, number, transaction, on_delivery = send
         if self._transactions is not None and self._transactions.number != transaction:
             return None

@@ -85,14 +85,15 @@ class StickyPartition:
         """Switch to another partition after every `size_bytes` bytes."""
         self._size_bytes = size_bytes
         self._rng = rng
-        self._current = -1
-        self._assigned_bytes = 0
+        self.current = -1
+        #: How much more `current` gets. A caller that sends a record there without `choose` subtracts its size.
+        self.remaining_bytes = 0
 
     def choose(self, available: Sequence[int], size_bytes: int) -> int:
         """Return the partition for a record of `size_bytes` bytes, chosen from the non-empty list `available`."""
-        if self._current < 0 or self._assigned_bytes >= self._size_bytes or self._current not in available:
-            others = [partition for partition in available if partition != self._current] or available
-            self._current = others[self._rng.randint(0, len(others) - 1)]
-            self._assigned_bytes = 0
-        self._assigned_bytes += size_bytes
-        return self._current
+        if self.remaining_bytes <= 0 or self.current not in available:
+            others = [partition for partition in available if partition != self.current] or available
+            self.current = others[self._rng.randint(0, len(others) - 1)]
+            self.remaining_bytes = self._size_bytes
+        self.remaining_bytes -= size_bytes
+        return self.current

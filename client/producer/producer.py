@@ -20,6 +20,7 @@ from client.network.client import Cluster
 from client.network.metadata import TopicMetadata
 from client.network.retry import Deadline
 from client.offsets import OffsetAndMetadata, check_offsets
+from client.producer.delivery import ON_DELIVERY_BYTES
 from client.producer.delivery import Counters as Counters
 from client.producer.delivery import Delivery as Delivery
 from client.producer.delivery import OnDelivery as OnDelivery
@@ -28,6 +29,7 @@ from client.producer.encoder import HeaderPairs as HeaderPairs
 from client.producer.encoder import RecordEncoder
 from client.producer.intake import Intake, check_still_open
 from client.producer.intake import Partitioner as Partitioner
+from client.producer.open_batches import append_to_open
 from client.producer.sender import EXIT_FLUSH_MS, Sender
 from client.producer.transaction_session import TransactionSession
 from client.producer.transactions import (
@@ -80,6 +82,9 @@ class Producer(Generic[SentKeyT, SentValueT]):
             )
         self._sender = Sender(self._cluster, self._config, self._transactions)
         self._intake = Intake(self._cluster, self._config, encoder, self._sender, self._transactions, partitioner)
+        #: The open batches, if they can take the arguments of `send` as they are.
+        self._plain_batches = self._sender.open_batches.by_topic if self._intake.skips_prepare else {}
+        self._wall_ms = self._cluster.clock.wall_ms
         self.counters: Counters = self._sender.counters
         self._has_aborted_to_close = False
 
@@ -119,18 +124,35 @@ class Producer(Generic[SentKeyT, SentValueT]):
         """
         if not self._cluster.fork_mark[0]:
             self._cluster.check_process()
-        intake = self._intake
-        if appended := intake.append(topic, key, value, partition, timestamp_ms, headers, on_delivery):
-            self._sender.open_batches.update_counters()
+        intake, sender, delivery, now_ms = self._intake, self._sender, None, self._wall_ms()
+        # Most records go straight into an open batch. That path makes as few calls as it can.
+        batches = self._plain_batches.get(topic) if type(topic) is str else None
+        if batches is not None and (on_delivery is None or callable(on_delivery)):
+            if self._transactions is not None:
+                # The partition of an open batch has joined this transaction, as no batch outlasts its transaction.
+                self._transactions.check_open()
+            record = key, value, now_ms if timestamp_ms is None else timestamp_ms, headers
+            extra_bytes = 0 if on_delivery is None else ON_DELIVERY_BYTES
+            if key is None and partition is None:
+                delivery = intake.append_keyless(topic, batches, record, extra_bytes)
+            else:
+                delivery = append_to_open(batches, partition, record, extra_bytes)
+        if delivery is not None:
+            sender.open_batches.update_counters()
             if on_delivery is not None:
-                appended.add_done_callback(on_delivery)
-            return appended
-        delivery = intake.admit(intake.prepare(topic, key, value, partition, timestamp_ms, headers, on_delivery))
-        if not isinstance(delivery, Delivery):
-            return await delivery
-        if self._sender.needs_turn:
-            # Yield, so that a tight loop of sends does not starve the sender task.
-            await asyncio.sleep(0)
+                delivery.add_done_callback(on_delivery)
+            if now_ms in sender.without_turn_ms:
+                return delivery
+        else:
+            admitted = intake.admit(intake.prepare(topic, key, value, partition, timestamp_ms, headers, on_delivery))
+            if not isinstance(admitted, Delivery):
+                return await admitted
+            if not sender.needs_turn and now_ms in sender.without_turn_ms:
+                return admitted
+            delivery = admitted
+        # Yield, so that a tight loop of sends does not starve the sender task.
+        sender.wake()
+        await asyncio.sleep(0)
         return delivery
 
     async def send_and_wait(

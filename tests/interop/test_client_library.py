@@ -5,7 +5,7 @@ import threading
 import uuid
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from dataclasses import dataclass, field
 
 import confluent_kafka
@@ -574,3 +574,50 @@ def test_ten_thousand_keys_go_where_java_puts_them(bootstrap: str) -> None:
         assert placed == {key.encode(): partition_for_key(key.encode(), PARTITIONS) for key in keys}
 
     play(bootstrap, scenario)
+
+
+@pytest.mark.parametrize("transactional_id", ["", "bulk"])
+@pytest.mark.parametrize("limit", ["max.message.bytes=4000", "max.message.bytes=20000", "segment.bytes=1048576"])
+def test_default_batches_reach_a_topic_with_small_limits_in_order(
+    bootstrap: str, limit: str, transactional_id: str
+) -> None:
+    settings, topic = {"bootstrap.servers": bootstrap}, uuid.uuid4().hex
+    values = [b"%05d" % number * 60 for number in range(6000)]
+    with sync.Admin(settings) as admin:
+        admin.create_topic(NewTopic(name=topic, partitions=1, configs=dict([limit.split("=")])))
+        admin.wait_for_topic(topic)
+    with (
+        sync.Producer(settings, transactional_id=transactional_id) as producer,
+        producer.transaction() if transactional_id else nullcontext(),
+    ):
+        # The leader accepts a batch first, so that the others may grow.
+        futures = [producer.send(topic, value) for value in values[:10]]
+        producer.flush()
+        futures += [producer.send(topic, value) for value in values[10:]]
+    assert [each.result().offset for each in futures] == list(range(len(values)))
+    with sync.Consumer(settings, auto_offset_reset="earliest", isolation_level="read_committed") as consumer:
+        consumer.assign([TopicPartition(topic, 0)])
+        assert [next(consumer).value for _ in values] == values
+
+
+def test_explicit_acknowledgements_are_committed_across_an_aborted_transaction(bootstrap: str) -> None:
+    settings, topic = {"bootstrap.servers": bootstrap}, uuid.uuid4().hex
+    partition = TopicPartition(topic, 0)
+    with sync.Admin(settings) as admin:
+        admin.create_topic(NewTopic(name=topic, partitions=1))
+        admin.wait_for_topic(topic)
+    with sync.Producer(settings, transactional_id=topic) as producer:
+        for end in (producer.commit, producer.abort, producer.commit):
+            producer.begin()
+            producer.send_and_wait(topic, b"")
+            end()
+    reading = {"group.id": topic, "auto.offset.reset": "earliest", "isolation.level": "read_committed"}
+    with sync.Consumer(settings | reading, acknowledgement_mode="explicit") as consumer:
+        consumer.subscribe(topic)
+        first, last = next(consumer), next(consumer)
+        for record, offset_min, offset_max in ((last, 0, 0), (first, 5, 6)):
+            record.accept()
+            consumer.commit()
+            found = consumer.committed([partition])[partition]
+            assert found is not None
+            assert offset_min <= found.offset <= offset_max

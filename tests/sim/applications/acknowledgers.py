@@ -138,11 +138,13 @@ class Group:
     async def audit(self):
         async with self.site.client(Consumer, group_id="workers") as auditor:
             while not self.is_done:
-                places, values = self.source.places.copy(), self.unprocessed()
+                places, values, returned = self.source.places.copy(), self.unprocessed(), self.returned.copy()
                 committed = await auditor.committed(self.source.partitions)
                 for value in values & self.unprocessed():
                     found = committed.get(places[value][:2])
                     assert found is None or found.offset <= places[value].offset, "a commit has passed a record"
+                    if self.is_alone and self.settings["enable_auto_commit"]:
+                        assert found or value not in returned, "a record has come before the start was committed"
                 await asyncio.sleep(0.1)
 
     async def check_end(self):

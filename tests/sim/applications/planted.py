@@ -81,7 +81,6 @@ FAULTS = {
         Fault("open records are committed", Progress.commit_acknowledged, "self.acknowledged()", "self.returned()"),
         Fault("a failed block acknowledges", TrackedRecord.__exit__, "exc_type is None", "True"),
         Fault("the window has no limit", Acknowledgements.room, "self._window_records - len(window)", "500"),
-        Fault("tickets outlast their partition", Progress._forget, "self._acknowledgements is not None", "False"),
         Fault("no start is committed", Progress.commit_starts, "not self._new_starts", "True"),
         Fault("a pause keeps its tickets", Acknowledgements.forget, "window and ", "False and "),
     ],

@@ -25,14 +25,14 @@ class Sent:
 
 
 class Writer:
-    def __init__(self, site, partitions, settings):
+    def __init__(self, site, partitions, settings, scale):
         self.site, self.rng, self.partitions, self.settings = site, site.rng, partitions, settings
-        self.sent = {}
+        self.sent, self.scale = {}, scale
         #: Each transaction's sends, and whether it was committed; None if that was not reported.
         self.transactions = []
 
     async def send(self, producer, group):
-        value = b"%06d" % len(self.sent) + b"x" * self.rng.choice((0, 50, 280 * self.site.chance(0.1)))
+        value = b"%06d" % len(self.sent) + b"x" * self.rng.choice((0, 50, 280 * self.site.chance(0.1))) * self.scale
         sent = self.sent[value] = Sent(value, producer)
         group.append(sent)
         topic, number = self.rng.choice(self.partitions)
@@ -149,13 +149,17 @@ class Writer:
 
 async def writer(site):
     site.start_cluster()
-    configs = site.draw({"max.message.bytes": ("330", "99999")})
+    # Large records with the default batch.size let the batches grow.
+    scale = site.rng.choice((1, 1, 100))
+    configs = site.draw({"max.message.bytes": (str(330 * scale), "999999")})
     partitions = [
         *await site.create("wide", 5, configs=configs),
         *await site.create("narrow", 1) * site.rng.choice((1, 4)),
     ]
-    program = Writer(
-        site, partitions, site.draw(WRITING | {"transactional_id": ("", "job"), "transaction_timeout_ms": (20_000,)})
-    )
+    settings = site.draw(WRITING | {"transactional_id": ("", "job"), "transaction_timeout_ms": (20_000,)})
+    if scale > 1:
+        del settings["batch_size"], settings["max_request_size"]
+        settings["buffer_memory"] *= 10 * scale
+    program = Writer(site, partitions, settings, scale)
     await asyncio.gather(site.storm(), site.start(program.run()))
     program.check(await site.stored(sorted(set(partitions))))

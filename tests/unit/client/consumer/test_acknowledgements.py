@@ -98,6 +98,19 @@ def test_a_late_acknowledgement_does_not_count_for_a_record_that_is_read_again(c
     run(scenario)
 
 
+def test_a_partition_that_returns_has_no_open_records_of_its_earlier_assignment():
+    async def scenario(fake):
+        async with explicit(fake, A) as consumer, Consumer(settings(fake)) as other:
+            await anext(consumer)
+            consumer.assign([])
+            await other.commit({A: 2})
+            consumer.assign([A])
+            (await anext(consumer)).accept()
+        assert committed(fake) == 3
+
+    run(scenario)
+
+
 def test_a_seek_keeps_earlier_records_open_but_not_those_that_were_never_returned():
     async def scenario(fake):
         async with explicit(fake, A) as consumer:

@@ -3,6 +3,7 @@
 import pytest
 
 from client.producer.accumulator import Accumulator, AccumulatorSettings, Batch, ProducerId, _Partition, record_size
+from client.producer.batch_growth import BatchGrowth
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
 from cluster.records.batch import BatchHeader, checksum_matches, parse_header
@@ -31,7 +32,7 @@ def accumulator(*, idempotent: bool = True, has_acked_batch: bool = True, **chan
         made.set_producer_id(PRODUCER)
     if idempotent and has_acked_batch:
         for partition in (A, B):
-            state = made._partitions[partition] = _Partition()
+            state = made._partitions[partition] = _Partition(BatchGrowth(made._settings.batch_size, 0))
             state.producer, state.has_acked_batch = PRODUCER, True
     return made
 

@@ -1,0 +1,123 @@
+"""Batches grow under load, and a producer still delivers all that it would with batches of batch.size."""
+
+import asyncio
+from contextvars import ContextVar
+
+import pytest
+
+from client.config import producer_config
+from client.producer.batch_growth import BatchGrowth
+from cluster.errors import ErrorCode
+from cluster.host.clock import SystemClock
+from cluster.wire.messages.produce import PRODUCE
+from tests.unit.client.fake_cluster import answer_produce
+from tests.unit.client.producer.test_producer import refusal, run
+
+VALUES = [b"%04d" % number * 250 for number in range(1500)]
+
+
+def sizes(request):
+    return [len(part.records) for data in request.topic_data for part in data.partition_data]
+
+
+@pytest.mark.parametrize(
+    ("settings", "size"),
+    [
+        ({}, 2**18),
+        ({"transactional_id": "job"}, 2**18),
+        ({"buffer_memory": 2**20}, 2**16),
+        ({"max.request.size": 50_000}, 50_000),
+        ({"batch.size": 16384}, 0),
+        ({"max_batch_size": 16384}, 0),
+        ({"retries": 10}, 0),
+        ({"acks": 1}, 0),
+        ({"linger_ms": 1000}, 0),
+    ],
+)
+def test_the_settings_limit_the_growth(settings, size):
+    assert producer_config({"bootstrap.servers": "host:1"} | settings).grown_batch_size == size
+
+
+def test_one_batch_at_a_time_exceeds_the_accepted_size_and_none_after_a_refusal():
+    growth = BatchGrowth(100, 5000)
+    assert growth.limit_for(0) == 100
+    growth.on_accepted(100)
+    assert [growth.limit_for(number) for number in (1, 2)] == [800, 100]
+    growth.on_accepted(700), growth.on_removed(1)
+    assert [growth.limit_for(number) for number in (3, 4)] == [5000, 700]
+    growth.on_too_large(5000), growth.on_removed(3)
+    assert growth.limit_for(5) == 700
+    growth.on_too_large(700)
+    assert growth.limit_for(6) == 100
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("code", [None, ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE])
+def test_a_topic_that_refuses_grown_batches_gets_every_record_in_order_after_few_refusals(code):
+    def answer(broker, request):
+        return (refusal(code) if code and max(sizes(request)) > 20_000 else answer_produce)(broker, request)
+
+    async def scenario(fake, producer):
+        log = fake.add_topic("orders").logs[0]
+        fake.script(PRODUCE, *[answer] * 10_000)
+        deliveries = [await producer.send("orders", value, key=b"k") for value in VALUES]
+        assert [(await each).offset for each in deliveries] == list(range(len(VALUES)))
+        assert [value for _, value in log.records()] == VALUES
+        large = [size for request in fake.requests_of(PRODUCE) for size in sizes(request) if size > 20_000]
+        assert 1 <= len(large) <= (20 if code else 100)
+
+    run(scenario, brokers=1, linger_ms=100, buffer_memory=2**21)
+
+
+@pytest.mark.long
+def test_a_loop_of_sends_that_becomes_slow_lets_its_grown_batch_be_sent():
+    class Clock(SystemClock):
+        work_ms = 0
+
+        def now_ms(self):
+            return super().now_ms() + self.work_ms
+
+        def wall_ms(self):
+            return super().wall_ms() + self.work_ms
+
+    async def scenario(fake, producer):
+        fake.add_topic("orders")
+        for value in VALUES:
+            await producer.send("orders", value, key=b"k")
+        await producer.flush()
+        for value in VALUES[:200]:
+            clock.work_ms += 1000
+            await producer.send("orders", value, key=b"k")
+        await producer.flush()
+        assert producer.counters.failed == 0
+
+    run(scenario, brokers=1, clock=(clock := Clock()), linger_ms=5)
+
+
+def test_records_without_a_key_switch_partitions_after_batch_size():
+    async def scenario(fake, producer):
+        fake.add_topic("orders", 3)
+        deliveries = [await producer.send("orders", value) for value in VALUES[:160]]
+        partitions = [(await each).partition for each in deliveries]
+        assert [index for index in range(1, 160) if partitions[index] != partitions[index - 1]] == [*range(16, 160, 16)]
+
+    run(scenario, brokers=1, linger_ms=100)
+
+
+def test_each_callback_of_a_batch_runs_in_its_own_context_also_after_another_has_raised():
+    number, seen, errors = ContextVar("number"), [], []
+
+    def report(metadata, _error):
+        seen.append((number.get(), metadata.offset))
+        raise LookupError
+
+    async def scenario(fake, producer):
+        fake.add_topic("orders")
+        asyncio.get_running_loop().set_exception_handler(lambda _, context: errors.append(context["exception"]))
+        for each in range(3):
+            number.set(each)
+            await producer.send("orders", b"", key=b"k", on_delivery=report)
+        await producer.flush()
+        assert (seen, len(errors)) == ([(0, 0), (1, 1), (2, 2)], 3)
+
+    run(scenario, brokers=1, linger_ms=60_000)
