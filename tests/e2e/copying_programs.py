@@ -6,6 +6,7 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager
+from functools import partial
 
 from blumfeld import Consumer, Producer, sync
 
@@ -14,6 +15,10 @@ def service(settings, reading, topic, output):
     import uvicorn
     from fastapi import FastAPI
 
+    def on_delivery(record, _metadata, error):
+        if error is None:
+            record.accept()
+
     async def take(consumer):
         return await consumer.poll(1000)
 
@@ -21,14 +26,13 @@ def service(settings, reading, topic, output):
         while True:
             for record in await asyncio.wait_for(take(consumer), 60):
                 await asyncio.sleep(0.01)
-                await producer.send(output, record.value)
-                consumer.store_offsets(record)
+                await producer.send(output, record.value, on_delivery=partial(on_delivery, record))
                 print(record.offset, flush=True)
 
     @asynccontextmanager
     async def lifespan(_app):
         async with (
-            Consumer(reading, enable_auto_offset_store=False) as consumer,
+            Consumer(reading, acknowledgement_mode="explicit", acknowledgement_wait_ms=0) as consumer,
             Producer(settings, linger_ms=60_000) as producer,
         ):
             consumer.subscribe(topic)
