@@ -112,7 +112,7 @@ def main() -> None:
         except toolchain.Missing as error:
             sys.exit(str(error))
     rows = [
-        ["50 tests with the start (the median test)", *(CLUSTERS[name][0] for name in names)],
+        ["Total time, including startup (median per test)", *(CLUSTERS[name][0] for name in names)],
         ["---"] * (len(names) + 1),
     ]
     for kind, label in KINDS.items():

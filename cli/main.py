@@ -35,7 +35,7 @@ _SECTIONS = {
         "run": "Test your program: a temporary cluster, and --chaos for a verdict.",
         "fault": "Delay, hold or refuse chosen requests, for your own tests.",
         "verify": "Test any cluster: write, read back, and count lost records.",
-        "chaos": "Fail nodes of a local cluster at random, beside verify or a program.",
+        "chaos": "Inject random node failures while verify or a program runs.",
     },
     "Watching a cluster": {
         "console": "Serve a live web page for any cluster.",

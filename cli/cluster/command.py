@@ -130,7 +130,7 @@ def give_up_history(yes: bool, target: Target) -> None:
     """Give up what another history has written to the object store.
 
     The store has another history after a return to disk snapshots, or after a copy of the disks has used it. Stop any
-    copy first. The other history's records are then deleted for good, even if a restored cluster still reads them.
+    copy first. The other history's records are then deleted permanently, even if a restored cluster still reads them.
     To keep that history instead of this cluster's, use `blumfeld restore URL --allow-missing` with a new cluster.
 
     \b

@@ -86,7 +86,7 @@ def list_faults(directory: Path, as_json: bool) -> None:
 @click.argument("id", type=int, required=False)
 @directory_option
 def clear(directory: Path, **fields: Any) -> None:
-    """Remove fault ID, by default all. Held requests go on to their brokers."""
+    """Remove fault ID, by default all. Held requests are forwarded to their brokers."""
     with reporting_errors("nothing was cleared"):
         faults = call_proxy(load(directory), "fault/clear", fields)
     click.echo("\n".join(f"cleared {_describe(each)}" for each in faults) or "there are no faults")

@@ -155,7 +155,7 @@ def keys(words: tuple[str, ...]) -> None:
 @click.option(
     "--secure",
     is_flag=True,
-    help="Like --tls, and clients log in over TLS. Creates a user and client config files.",
+    help="Like --tls, and clients authenticate over TLS. Creates a user and client config files.",
 )
 @click.option("--tiered", is_flag=True, help="Use DIR/store as the object store of tiered topics, from now on.")
 @click.option("--faults", is_flag=True, help=FAULTS_HELP)

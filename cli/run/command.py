@@ -55,7 +55,7 @@ class _ClusterStartFailed(click.ClickException):
     help="Instead of --input: calls COMMAND for each id on its standard input, and prints the accepted ids.",
 )
 @click.option("--every-input", is_flag=True, help="An input without an output is lost, even without a fault.")
-@click.option("--exactly-once", is_flag=True, help="Doubled records fail, too.")
+@click.option("--exactly-once", is_flag=True, help="Duplicated records also fail the test.")
 @click.option(
     "--id-field",
     "id_fields",
@@ -128,7 +128,7 @@ def run(
     such command, 125 that the cluster cannot start.
 
     With --chaos, COMMAND runs without faults for a reference, and then with held writes, crashes and rebalances. The
-    exit code is 11 if it lost records, 12 if it doubled some despite --exactly-once, and 13 if that is undecided.
+    exit code is 11 if it lost records, 12 if it duplicated some despite --exactly-once, and 13 if undecided.
 
     \b
       blumfeld run -- npm test

@@ -210,7 +210,7 @@ def delete(names: tuple[str, ...], yes: bool, target: Target) -> None:
 @click.argument("names", nargs=-1, required=True, metavar="NAME...")
 @target_options
 def clear(names: tuple[str, ...], target: Target) -> None:
-    """Delete all records of topics for good, also of compacted ones. Settings and offset numbering are kept.
+    """Permanently delete all records of topics, even compacted ones. Settings and offset numbering are kept.
 
     \b
       blumfeld topic clear orders payments
@@ -258,7 +258,7 @@ def compact(name: str, target: Target) -> None:
 )
 @target_options
 def delete_records(name: str, partitions: tuple[int, ...], before: str, target: Target) -> None:
-    """Delete the older records of a topic for good. The topic and its offset numbering are kept.
+    """Permanently delete the older records of a topic. The topic and its offset numbering are kept.
 
     \b
       blumfeld topic delete-records orders --before end

@@ -12,7 +12,7 @@ _MECHANISMS = ("SCRAM-SHA-256", "SCRAM-SHA-512")
 
 @click.group(context_settings=HELP_OPTIONS)
 def user() -> None:
-    """Create, list and delete users who log in with a password.
+    """Create, list and delete users who authenticate with a password.
 
     Use `blumfeld acl` to set their permissions and `blumfeld quota` to set their limits.
     """
@@ -71,7 +71,7 @@ def create(
 @format_option("table", "json", "kafka")
 @target_options
 def list_users(style: str, target: Target) -> None:
-    """List users and how they can log in. `--format kafka` prints only the names.
+    """List users and their authentication mechanisms. `--format kafka` prints only the names.
 
     \b
       blumfeld user list
@@ -85,7 +85,7 @@ def list_users(style: str, target: Target) -> None:
 @click.argument("names", nargs=-1, required=True, metavar="NAME...")
 @target_options
 def delete(names: tuple[str, ...], target: Target) -> None:
-    """Delete users, so that they can no longer log in.
+    """Delete users, so that they can no longer authenticate.
 
     Their ACL entries and quotas are kept.
 
