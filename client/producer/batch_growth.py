@@ -4,11 +4,6 @@ Most of a send's cost is per batch, so a partition under load gets larger batche
 refused batch must be sent again in parts. So only one batch at a time is larger than any that the leader has accepted.
 """
 
-from typing import Final
-
-#: A refused batch is halved at most three times before its parts have a size that was accepted.
-_GROWTH_FACTOR: Final = 8
-
 
 class BatchGrowth:
     __slots__ = ("_accepted_bytes", "_bytes_max", "_bytes_min", "_trial")
@@ -23,10 +18,15 @@ class BatchGrowth:
 
     def limit_for(self, number: int) -> int:
         """Return the size limit of a new batch."""
-        size_bytes = self._accepted_bytes
-        if self._trial is None and self._bytes_min < size_bytes * _GROWTH_FACTOR:
-            self._trial, size_bytes = number, size_bytes * _GROWTH_FACTOR
-        return max(self._bytes_min, min(size_bytes, self._bytes_max))
+        if self._trial is None:
+            self._trial = number
+            return max(self._bytes_min, self._bytes_max)
+        return max(self._bytes_min, min(self._accepted_bytes, self._bytes_max))
+
+    def on_sent(self, number: int, size_bytes: int) -> None:
+        """A batch that has stayed small tries nothing new, so the next one need not wait for its result."""
+        if size_bytes <= max(self._bytes_min, self._accepted_bytes):
+            self.on_removed(number)
 
     def on_accepted(self, size_bytes: int) -> None:
         self._accepted_bytes = max(self._accepted_bytes, size_bytes)

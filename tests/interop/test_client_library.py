@@ -590,7 +590,7 @@ def test_default_batches_reach_a_topic_with_small_limits_in_order(
         sync.Producer(settings, transactional_id=transactional_id) as producer,
         producer.transaction() if transactional_id else nullcontext(),
     ):
-        # The leader accepts a batch first, so that the others may grow.
+        # The leader accepts a batch first, so that later ones are in flight when a grown one is refused.
         futures = [producer.send(topic, value) for value in values[:10]]
         producer.flush()
         futures += [producer.send(topic, value) for value in values[10:]]

@@ -40,9 +40,11 @@ def test_the_settings_limit_the_growth(settings, size):
 
 def test_one_batch_at_a_time_exceeds_the_accepted_size_and_none_after_a_refusal():
     growth = BatchGrowth(100, 5000)
-    assert growth.limit_for(0) == 100
-    growth.on_accepted(100)
-    assert [growth.limit_for(number) for number in (1, 2)] == [800, 100]
+    assert growth.limit_for(0) == 5000
+    growth.on_sent(0, 100)
+    assert growth.limit_for(1) == 5000
+    growth.on_sent(1, 700)
+    assert growth.limit_for(2) == 100
     growth.on_accepted(700), growth.on_removed(1)
     assert [growth.limit_for(number) for number in (3, 4)] == [5000, 700]
     growth.on_too_large(5000), growth.on_removed(3)
