@@ -23,6 +23,7 @@ from cluster.ids import TopicPartition
 from cluster.metadata.topic_names import CONSUMER_OFFSETS
 from tools.offset_search import offsets_at
 from tools.positions import Position
+from tools.reports.group_lags import read_lag
 from tools.reports.time_lag import oldest_unread_ages
 from tools.reports.topics import OPTIONAL_TIMEOUT_MS
 
@@ -57,12 +58,12 @@ async def describe(target: Target, names: Sequence[str], style: str) -> None:
 async def _description_view(admin: Admin, group: GroupDescription, style: str) -> object:
     if group.type == "share":
         return await _share_view(admin, group, style, with_members=True)
-    lags = await admin.group_lag(group.group_id)
+    found = await read_lag(admin, group)
     if style == "json":
-        return group_view.group_json(group, lags)
+        return group_view.group_json(group, found.lags, found.left_out)
     if style == "kafka":
-        return group_view.format_kafka_description(group, lags)
-    return group_view.format_description(group, lags, SystemClock().wall_ms())
+        return group_view.format_kafka_description(group, found.lags)
+    return group_view.format_description(group, found.lags, SystemClock().wall_ms(), found.left_out)
 
 
 async def lag(target: Target, names: Sequence[str], style: str) -> None:
@@ -77,16 +78,16 @@ async def lag(target: Target, names: Sequence[str], style: str) -> None:
 async def _lag_view(target: Target, admin: Admin, group: GroupDescription, style: str) -> object:
     if group.type == "share":
         return await _share_view(admin, group, style, with_members=False)
-    lags = await admin.group_lag(group.group_id)
-    view = group_view.LagView(group, tuple(lags), await oldest_unread_ages(target.config(), lags))
+    found = await read_lag(admin, group)
+    view = group_view.LagView(group, found.lags, await oldest_unread_ages(target.config(), found.lags), found.left_out)
     return group_view.lag_json(view) if style == "json" else group_view.format_lag(view, wide=style == "wide")
 
 
 async def _share_view(admin: Admin, group: GroupDescription, style: str, *, with_members: bool) -> object:
-    progress = await admin.list_share_group_offsets(group.group_id)
+    found = await read_lag(admin, group)
     if style == "json":
-        return share_group_json(group, progress)
-    return format_share_group(group, progress, with_members=with_members)
+        return share_group_json(group, found.progress, found.left_out)
+    return format_share_group(group, found.progress, with_members=with_members, left_out=found.left_out)
 
 
 def _echo_views(views: Sequence[object], style: str) -> None:

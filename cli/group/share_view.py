@@ -1,20 +1,27 @@
 """Formats share groups as tables or JSON. No I/O."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from cli.group.view import format_members
 from cli.output import table
 from client.admin.groups import GroupDescription
 from client.admin.share_groups import ShareProgress
 from cluster.diagnostics.printable import one_line
+from cluster.ids import TopicPartition
 from tools.reports.groups import SHARE_COUNTS, is_partial, totals
 from tools.reports.groups import share_group_json as share_group_json
 
 
-def format_share_group(group: GroupDescription, progress: Sequence[ShareProgress], *, with_members: bool) -> str:
+def format_share_group(
+    group: GroupDescription,
+    progress: Sequence[ShareProgress],
+    *,
+    with_members: bool,
+    left_out: Collection[TopicPartition] = (),
+) -> str:
     sums = totals(progress)
     counts = "  ".join(f"{name.replace('_', ' ')} {_number(total)}" for name, total in sums.items())
-    if is_partial(progress) and sums["lag"] is not None:
+    if is_partial(progress, left_out) and sums["lag"] is not None:
         counts += " (partial)"
     parts = [
         one_line(

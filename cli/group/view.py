@@ -30,12 +30,14 @@ def list_json(groups: Sequence[GroupListing]) -> str:
     )
 
 
-def format_description(group: GroupDescription, lags: Sequence[PartitionLag], wall_ms: int) -> str:
+def format_description(
+    group: GroupDescription, lags: Sequence[PartitionLag], wall_ms: int, left_out: Collection[TopicPartition] = ()
+) -> str:
     header = (
         f"GROUP {group.group_id}  state {group.state}  type {group.type}  assignor {group.assignor or '-'}  "
-        f"coordinator n{group.coordinator}  members {len(group.members)}  {_total(lags)}"
+        f"coordinator n{group.coordinator}  members {len(group.members)}  {_total(lags, left_out)}"
     )
-    parts = [one_line(header), *(f"  {sentence}" for sentence in summary_sentences(group, lags))]
+    parts = [one_line(header), *(f"  {sentence}" for sentence in summary_sentences(group, lags, left_out))]
     if group.members:
         parts.append(format_members(group))
     if group.history:
@@ -94,7 +96,7 @@ def format_lag(view: LagView, *, wide: bool) -> str:
     oldest = f"  oldest-unread {format_age(max(view.ages.values()))}" if view.ages else ""
     header = (
         f"GROUP {group.group_id}  state {group.state}  coordinator n{group.coordinator}  "
-        f"members {len(group.members)}  {_total(view.lags)}{oldest}"
+        f"members {len(group.members)}  {_total(view.lags, view.left_out)}{oldest}"
     )
     columns = ["TOPIC", "P", "CURRENT", "LOG-END", "LAG", "TIME-LAG", "CLIENT", "HOST"]
     if wide:
@@ -157,8 +159,8 @@ def _lag_row(each: PartitionLag, ages: Mapping[TopicPartition, int], *, wide: bo
     return row
 
 
-def _total(lags: Sequence[PartitionLag]) -> str:
-    return f"TOTAL-LAG {total_lag(lags):,}{' (partial)' if is_partial(lags) else ''}"
+def _total(lags: Sequence[PartitionLag], left_out: Collection[TopicPartition]) -> str:
+    return f"TOTAL-LAG {total_lag(lags):,}{' (partial)' if is_partial(lags, left_out) else ''}"
 
 
 def _or_dash(number: int | None) -> str:

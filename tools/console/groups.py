@@ -1,14 +1,14 @@
 """The API of the pages for groups and transactions."""
 
-import asyncio
 import time
+from collections.abc import Callable
 from dataclasses import asdict
 from typing import Any, Final
 
 from client.admin.admin import Admin, ConfigResource, ResourceType
 from client.admin.group_offsets import group_offsets, set_group_offsets
-from client.admin.groups import GroupListing
-from client.admin.health import PartitionState, offline_coordinators_warning
+from client.admin.groups import GroupDescription, GroupListing
+from client.admin.health import offline_coordinators_warning
 from client.admin.transactions import OPEN_STATES
 from client.config import CONSUMER_KEYS
 from client.consumer.consumer import Consumer
@@ -19,72 +19,87 @@ from tools.console.session import Session
 from tools.http.arguments import Arguments, BadRequest
 from tools.offset_search import offsets_at
 from tools.positions import Position, PositionError, Since, parse_position
-from tools.reports.groups import LagView, format_partitions, group_json, is_partial, lag_json, share_group_json, totals
+from tools.reports.group_lags import GroupLag, read_lag, read_lags
+from tools.reports.groups import LagView, group_json, lag_json, share_group_json, totals
 from tools.reports.time_lag import oldest_unread_ages
 from tools.search.scan import Offsets
 
-#: Lists show at most this many groups or transactions, as each needs requests of its own.
+#: Lists show at most this many groups or transactions.
 _LISTED_MAX: Final = 100
+#: A list reads groups for this long, and reports the others as unread.
+_LIST_TIMEOUT_MS: Final = 10_000
+#: The list of topics names this many groups of each.
+_NAMED_MAX: Final = 2
+_ORDERS: Final[dict[str, Callable[[dict[str, Any]], Any]]] = {
+    "Name": lambda row: row["group_id"],
+    "State": lambda row: row["state"],
+    "Lag": lambda row: -1 if row["lag"] is None else row["lag"],
+}
 
 
 async def list_groups(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Return the first groups that match `filter`, in the order of `sort`. With `topic`, only its groups and its lag.
+
+    `unread` is the number of groups whose offsets could not be read. Whether those read `topic` is unknown.
+    """
     admin, text = await session.reachable_admin(), arguments.text("filter", "").lower()
-    groups = [group for group in await admin.list_groups() if text in group.group_id.lower()]
-    snapshot = session.monitor.snapshot
-    ends = {
-        TopicPartition(row.topic, row.partition): row.high_watermark
-        for row in (snapshot.partitions if snapshot else ())
-        if row.high_watermark is not None and row.state is not PartitionState.OFFLINE
-    }
-
-    async def share_row(group: GroupListing) -> dict[str, Any]:
-        progress = await admin.list_share_group_offsets(group.group_id)
-        topics = sorted({each.partition.topic for each in progress})
-        return totals(progress) | {"is_partial": is_partial(progress), "topics": topics}
-
-    async def consumer_row(group: GroupListing) -> dict[str, Any]:
-        committed = await admin.list_group_offsets(group.group_id)
-        lags = [max(0, ends[key] - each.offset) for key, each in committed.items() if key in ends]
-        topics = sorted({key.topic for key in committed})
-        return {"lag": sum(lags) if lags else None, "is_partial": len(lags) < len(committed), "topics": topics}
-
-    async def row(group: GroupListing) -> dict[str, Any]:
-        is_share = group.type == "share"
-        try:
-            return asdict(group) | await (share_row if is_share else consumer_row)(group)
-        except KafkaError:
-            return asdict(group) | (totals([]) if is_share else {}) | {"lag": None, "is_partial": True, "topics": []}
-
+    topic = arguments.text("topic") if arguments.has("topic") else None
+    # A coordinator that is offline during the listing may have a leader again afterwards, or the other way round.
+    warning = await offline_coordinators_warning(admin, CONSUMER_OFFSETS)
+    listed = [each for each in await admin.list_groups(timeout_ms=_LIST_TIMEOUT_MS) if text in each.group_id.lower()]
+    warning = warning or await offline_coordinators_warning(admin, CONSUMER_OFFSETS)
+    lags = await read_lags(admin, listed, _LIST_TIMEOUT_MS, topic=topic)
+    rows = [
+        _row(each, lag)
+        for each in listed
+        if (lag := lags.get(each.group_id)) is not None and (topic is None or isinstance(lag, GroupLag))
+    ]
+    readers: dict[str, list[str]] = {}
+    for row in rows:
+        for name in row["topics"]:
+            readers.setdefault(name, []).append(row["group_id"])
+    if (order := _ORDERS.get(arguments.text("sort", ""))) is not None:
+        rows.sort(key=order, reverse=arguments.flag("descending"))
     return {
-        "total": len(groups),
-        "groups": await asyncio.gather(*map(row, groups[:_LISTED_MAX])),
-        "warning": await offline_coordinators_warning(admin, CONSUMER_OFFSETS),
+        "total": len(rows),
+        "groups": rows[:_LISTED_MAX],
+        "unread": sum(isinstance(each, KafkaError) for each in lags.values()),
+        "partial": sum(row["is_partial"] for row in rows),
+        "by_topic": {name: {"total": len(names), "groups": names[:_NAMED_MAX]} for name, names in readers.items()},
+        "warning": warning,
     }
+
+
+def _row(group: GroupListing, lag: GroupLag | KafkaError) -> dict[str, Any]:
+    is_share = group.type == "share"
+    if isinstance(lag, KafkaError):
+        return asdict(group) | (totals([]) if is_share else {}) | {"lag": None, "is_partial": True, "topics": []}
+    counts = totals(lag.progress) if is_share else {"lag": lag.total}
+    return asdict(group) | counts | {"is_partial": lag.is_partial, "topics": sorted(lag.topics)}
 
 
 async def describe_group(session: Session, arguments: Arguments) -> dict[str, Any]:
     admin, name = await session.reachable_admin(), arguments.text("name")
-    group = (await admin.describe_groups([name]))[name]
-    if isinstance(group, KafkaError):
-        raise group
+    group, lag = await _group_with_lag(admin, name)
     if group.type == "share":
-        progress = await admin.list_share_group_offsets(name)
-        return share_group_json(group, progress) | {"config": await _group_config(admin, name)}
-    lags = await admin.group_lag(name)
-    view = group_json(group, lags) | {"partitions": lag_json(LagView(group, tuple(lags), {}))["partitions"]}
-    counted, topics = {each.partition for each in lags}, {each.partition.topic for each in lags}
-    rows = session.monitor.snapshot.partitions if session.monitor.snapshot else ()
-    if others := {TopicPartition(row.topic, row.partition) for row in rows if row.topic in topics} - counted:
-        view["in_words"].append(f"the lag leaves out {format_partitions(others)}, where the group has no offset")
-    return view
+        return share_group_json(group, lag.progress, lag.left_out) | {"config": await _group_config(admin, name)}
+    partitions = lag_json(LagView(group, lag.lags, {}))["partitions"]
+    return group_json(group, lag.lags, lag.left_out) | {"partitions": partitions}
 
 
 async def time_lag(session: Session, arguments: Arguments) -> dict[str, Any]:
     """Return the age in ms of a consumer group's oldest unread record in each `topic/partition` where that is known."""
-    lags = await (await session.reachable_admin()).group_lag(arguments.text("name"))
+    _, lag = await _group_with_lag(await session.reachable_admin(), arguments.text("name"))
     async with session.searches:
-        ages = await oldest_unread_ages(session.config_for(CONSUMER_KEYS) | {"allow.auto.create.topics": False}, lags)
+        config = session.config_for(CONSUMER_KEYS) | {"allow.auto.create.topics": False}
+        ages = await oldest_unread_ages(config, lag.lags)
     return {"ages": {f"{key.topic}/{key.partition}": age_ms for key, age_ms in ages.items()}}
+
+
+async def _group_with_lag(admin: Admin, name: str) -> tuple[GroupDescription, GroupLag]:
+    if isinstance(group := (await admin.describe_groups([name]))[name], KafkaError):
+        raise group
+    return group, await read_lag(admin, group, _LIST_TIMEOUT_MS)
 
 
 async def _group_config(admin: Admin, name: str) -> dict[str, str | None] | None:
@@ -152,7 +167,8 @@ async def open_transactions(session: Session, arguments: Arguments) -> dict[str,
         if not isinstance(each, KafkaError) and each.state in OPEN_STATES
     ]
     warning = await offline_coordinators_warning(admin, TRANSACTION_STATE)
-    return {"total": len(listed), "transactions": rows, "warning": warning}
+    ended = sum(not isinstance(each, KafkaError) for each in described.values()) - len(rows)
+    return {"total": len(listed) - ended, "transactions": rows, "warning": warning}
 
 
 def position_of(arguments: Arguments, name: str) -> Position:

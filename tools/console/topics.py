@@ -1,13 +1,10 @@
 """The API of the topic pages: list, describe, create, change and delete."""
 
-import asyncio
-from collections.abc import Sequence
 from dataclasses import asdict
 from itertools import groupby
 from typing import Any, Final
 
 from client.admin.admin import (
-    Admin,
     AlterOperation,
     ConfigChange,
     ConfigResource,
@@ -18,7 +15,7 @@ from client.admin.admin import (
 from client.admin.health import PartitionState
 from client.admin.topic_defaults import with_safe_min_isr
 from client.network.metadata import NO_LEADER
-from client.offsets import EARLIEST, LATEST, MAX_TIMESTAMP, OffsetAndTimestamp
+from client.offsets import MAX_TIMESTAMP, OffsetAndTimestamp
 from client.wording import count, join_ids
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
@@ -28,13 +25,14 @@ from tools.http.arguments import INT32_MAX, Arguments, BadRequest
 from tools.mirror.status import describe_mirrors
 from tools.monitor.snapshot import Snapshot
 from tools.reports.config_units import without_units
+from tools.reports.offset_ranges import read_ranges
 from tools.reports.tiers import topic_tiers
 from tools.reports.topics import describe_topic_view
 
 _DECISIONS_SHOWN: Final = 50
 _RETENTION_KEYS: Final = ("cleanup.policy", "retention.ms", "retention.bytes")
 _OFFSETS_TIMEOUT_MS: Final = 1500
-#: `activity` looks at this many topics, and at the offsets of this many partitions.
+#: `activity` looks at this many topics, and at the offsets of this many partitions unless they are of one topic.
 _ACTIVE_TOPICS_MAX: Final = 50
 _ACTIVE_PARTITIONS_MAX: Final = 2000
 
@@ -77,44 +75,36 @@ async def activity(session: Session, arguments: Arguments) -> dict[str, Any]:
     admin, names = await session.reachable_admin(), set(arguments.text("names").split(",")[:_ACTIVE_TOPICS_MAX])
     snapshot = session.monitor.snapshot
     listed = [topic for topic in (snapshot.health.topics if snapshot else ()) if topic.name in names]
-    keys: dict[str, list[TopicPartition]] = {}
-    uncounted, wanted = {}, list[TopicPartition]()
-    for topic in sorted(listed, key=lambda each: len(each.partitions)):
-        keys[topic.name] = [TopicPartition(topic.name, number) for number in topic.partitions]
+    uncounted, counted, partition_count = {}, [], 0
+    listed.sort(key=lambda each: len(each.partitions))
+    for topic in listed:
         if any(each.leader_id == NO_LEADER for each in topic.partitions.values()):
             uncounted[topic.name] = "no leader"
-        elif len(wanted) + len(topic.partitions) > _ACTIVE_PARTITIONS_MAX:
+        elif len(listed) > 1 and partition_count + len(topic.partitions) > _ACTIVE_PARTITIONS_MAX:
             uncounted[topic.name] = "too many partitions"
         else:
-            wanted += keys[topic.name]
-    # The starts are read before the ends, so that the bound also holds while records come and go.
-    starts = await _offsets(admin, wanted, EARLIEST)
-    ends, newest = await asyncio.gather(*(_offsets(admin, list(starts), each) for each in (LATEST, MAX_TIMESTAMP)))
-    resources = [ConfigResource(ResourceType.TOPIC, name) for name in keys]
+            counted.append(topic)
+            partition_count += len(topic.partitions)
+    ranges = await read_ranges(admin, counted, _OFFSETS_TIMEOUT_MS)
+    newest = await admin.list_offsets(dict.fromkeys(ranges.starts, MAX_TIMESTAMP), timeout_ms=_OFFSETS_TIMEOUT_MS)
+    resources = [ConfigResource(ResourceType.TOPIC, topic.name) for topic in listed]
+    configs = await admin.describe_configs(resources, names=_RETENTION_KEYS)
     topics = []
-    for resource, entries in (await admin.describe_configs(resources, names=_RETENTION_KEYS)).items():
-        own = keys[resource.name]
-        counts = [max(0, ends[key].offset - starts[key].offset) for key in own if key in ends]
-        times_ms = [newest[key].timestamp for key in own if key in newest]
+    for topic, resource in zip(listed, resources, strict=True):
+        (total, is_partial), entries = ranges.total(topic), configs[resource]
+        found = [newest.get(TopicPartition(topic.name, number)) for number in topic.partitions]
+        times_ms = [each.timestamp for each in found if isinstance(each, OffsetAndTimestamp)]
         topics.append(
             {
-                "name": resource.name,
-                "records_max": sum(counts) if len(counts) == len(own) else None,
-                "uncounted": None if len(counts) == len(own) else uncounted.get(resource.name, "no offsets"),
+                "name": topic.name,
+                "records_max": None if is_partial else total,
+                "uncounted": uncounted.get(topic.name, "no offsets") if is_partial else None,
                 # -1 stands for no record with a timestamp, and None for unknown.
-                "newest_ms": max(times_ms, default=-1) if len(times_ms) == len(own) else None,
+                "newest_ms": max(times_ms, default=-1) if len(times_ms) == len(found) else None,
                 "retention": {} if isinstance(entries, KafkaError) else {each.name: each.value for each in entries},
             }
         )
     return {"topics": topics}
-
-
-async def _offsets(
-    admin: Admin, keys: Sequence[TopicPartition], timestamp: int
-) -> dict[TopicPartition, OffsetAndTimestamp]:
-    """Look up offsets with a short timeout, and leave out the partitions that fail."""
-    found = await admin.list_offsets(dict.fromkeys(keys, timestamp), timeout_ms=_OFFSETS_TIMEOUT_MS)
-    return {key: each for key, each in found.items() if not isinstance(each, KafkaError)}
 
 
 async def partitions(session: Session, arguments: Arguments) -> dict[str, Any] | None:
@@ -123,16 +113,15 @@ async def partitions(session: Session, arguments: Arguments) -> dict[str, Any] |
     if (snapshot := monitor.snapshot) is None:
         return None
     page = partition_page(snapshot, arguments, is_stale=monitor.error is not None)
-    led = [TopicPartition(name, row.partition) for row in snapshot.partitions if row.topic == name and row.leader >= 0]
-    found = await _offsets(session.admin, led if monitor.error is None else (), EARLIEST)
-    starts = {key: each.offset for key, each in found.items()}
+    topics = [topic for topic in snapshot.health.topics if topic.name == name and monitor.error is None]
+    ranges = await read_ranges(session.admin, topics, _OFFSETS_TIMEOUT_MS)
     for row in page["rows"]:
-        row["log_start_offset"] = starts.get(TopicPartition(name, row["partition"]))
-    ends = snapshot.high_watermarks
-    counts = [max(0, ends[key] - start) for key, start in starts.items() if key in ends]
+        key = TopicPartition(name, row["partition"])
+        row |= {"log_start_offset": ranges.starts.get(key), "high_watermark": ranges.ends.get(key)}
+    total, is_partial = ranges.total(topics[0]) if topics else (None, page["total"] > 0)
     return page | {
-        "offsets": sum(counts) if counts else None,
-        "is_partial": len(counts) < page["total"],
+        "offsets": total,
+        "is_partial": is_partial,
         "tiers": None if monitor.error is not None else _tiers(snapshot, name, page["rows"]),
     }
 

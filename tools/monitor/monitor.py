@@ -23,8 +23,10 @@ from client.network.metadata import ClusterDescription, TopicMetadata
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Endpoint, TopicPartition
 from cluster.metadata.history import EVENTS_PER_QUERY_MAX
+from cluster.metadata.topic_names import CONSUMER_OFFSETS
 from tools.monitor.snapshot import Snapshot
 from tools.monitor.timeline import Timeline
+from tools.reports.group_lags import read_lags
 
 #: The time series keep this many samples.
 POINTS_MAX: Final = 300
@@ -55,6 +57,8 @@ class Point:
     #: The largest lag of a replica, and the total lag of the consumer groups, in offsets.
     replica_lag: int | None
     group_lag: int | None
+    #: Whether `group_lag` is only a lower bound.
+    is_group_lag_partial: bool = False
 
 
 class Monitor:
@@ -75,6 +79,7 @@ class Monitor:
         self._log_dirs: dict[int, list[LogDir] | KafkaError] = {}
         self._min_insync: Mapping[str, int] = {}
         self._group_lag: int | None = None
+        self._is_group_lag_partial = False
         self._details: asyncio.Task[None] | None = None
         self._details_due_s = 0.0
         self._hurry_until_s = 0.0
@@ -143,7 +148,7 @@ class Monitor:
             *(self._sample_broker(broker.node_id, topics, offsets) for broker in cluster.brokers),
             *([] if is_outage(quorum) else [self._read_history()]),
         )
-        await self._refresh_details(cluster, topics, offsets.high_watermarks, wait=before is None)
+        await self._refresh_details(cluster, topics, wait=before is None)
         in_service = {broker.node_id for broker in cluster.brokers}
         health = Health(
             cluster=cluster,
@@ -216,14 +221,7 @@ class Monitor:
             self._history_offset = decisions[-1].offset
             self.timeline.add_decisions(decisions)
 
-    async def _refresh_details(
-        self,
-        cluster: ClusterDescription,
-        topics: list[TopicMetadata],
-        high_watermarks: Mapping[TopicPartition, int],
-        *,
-        wait: bool,
-    ) -> None:
+    async def _refresh_details(self, cluster: ClusterDescription, topics: list[TopicMetadata], *, wait: bool) -> None:
         """Start sampling the details in the background if they are due. They may be slow while a node is down."""
         if self._details is not None and self._details.done():
             finished, self._details = self._details, None
@@ -231,13 +229,11 @@ class Monitor:
         has_new_topic = self._min_insync and any(topic.name not in self._min_insync for topic in topics)
         if self._details is None and (time.monotonic() >= self._details_due_s or has_new_topic):
             self._details_due_s = time.monotonic() + _DETAILS_EVERY * _INTERVAL_S * self._slowdown()
-            self._details = asyncio.create_task(self._sample_details(cluster, topics, high_watermarks))
+            self._details = asyncio.create_task(self._sample_details(cluster, topics))
             if wait:
                 await asyncio.wait([self._details], timeout=_TIMEOUT_MS / 1000)
 
-    async def _sample_details(
-        self, cluster: ClusterDescription, topics: list[TopicMetadata], high_watermarks: Mapping[TopicPartition, int]
-    ) -> None:
+    async def _sample_details(self, cluster: ClusterDescription, topics: list[TopicMetadata]) -> None:
         timeout_ms = round(2 * _TIMEOUT_MS * self._slowdown())
         log_dirs = await self._admin.describe_log_dirs(
             [each.node_id for each in cluster.brokers], timeout_ms=timeout_ms
@@ -250,19 +246,22 @@ class Monitor:
         }
         try:
             self._min_insync = await min_insync_replicas(self._admin, topics, timeout_ms)
-            lags = []
-            for group in (await self._admin.list_groups(timeout_ms=timeout_ms))[:GROUPS_MAX]:
-                if group.type == "share":
-                    progress = await self._admin.list_share_group_offsets(group.group_id, timeout_ms=timeout_ms)
-                    lags += [each.lag for each in progress if each.lag is not None]
-                    continue
-                committed = await self._admin.list_group_offsets(group.group_id, timeout_ms=timeout_ms)
-                lags += [max(0, high_watermarks.get(key, 0) - each.offset) for key, each in committed.items()]
-            # While a partition has no leader, its end offset or the groups that it stores are missing from the sum.
-            is_whole = all(each.leader_id >= 0 for topic in topics for each in topic.partitions.values())
-            self._group_lag = sum(lags) if lags and is_whole else None
+            groups = await self._admin.list_groups(timeout_ms=timeout_ms)
+            found = await read_lags(self._admin, groups[:GROUPS_MAX], timeout_ms)
         except KafkaError:
             self._group_lag = None
+            return
+        lags = [each for each in found.values() if not isinstance(each, KafkaError)]
+        self._group_lag = sum(each.total for each in lags) if lags else None
+        # The groups of a coordinator without a leader are missing from the list.
+        coordinators = [
+            each for topic in topics if topic.name == CONSUMER_OFFSETS for each in topic.partitions.values()
+        ]
+        self._is_group_lag_partial = (
+            len(lags) < len(groups)
+            or any(each.is_partial for each in lags)
+            or any(each.leader_id < 0 for each in coordinators)
+        )
 
     def _add_point(self, snapshot: Snapshot, offsets: "_Offsets") -> None:
         lags = [replica.lag for row in snapshot.partitions for replica in row.replicas if replica.lag is not None]
@@ -274,6 +273,7 @@ class Monitor:
                 response_ms=round(max(offsets.response_ms), 1) if offsets.response_ms else None,
                 replica_lag=max(lags, default=None),
                 group_lag=self._group_lag,
+                is_group_lag_partial=self._is_group_lag_partial,
             )
         )
 

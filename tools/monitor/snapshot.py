@@ -49,7 +49,7 @@ class PartitionRow:
     high_watermark: int | None
     replicas: tuple[ReplicaRow, ...]
     state: PartitionState
-    #: The size of the largest replica, or None if unknown.
+    #: The size of the leader's log, as in `topic describe`, or None if unknown.
     size_bytes: int | None
 
 
@@ -78,7 +78,6 @@ class Snapshot:
             voter, controller_state = controllers.get(node_id, (None, None))
             endpoint = broker.endpoint if broker else voter and voter.endpoint
             broker_state = "not responding" if node_id in health.unresponsive else "in service"
-            sizes = self._sizes.get(node_id)
             rows.append(
                 NodeRow(
                     id=node_id,
@@ -88,7 +87,7 @@ class Snapshot:
                     controller=controller_state,
                     leads=leads[node_id],
                     holds=holds[node_id],
-                    size_bytes=None if sizes is None else sum(sizes.values()),
+                    size_bytes=health.size_bytes(node_id),
                     free_bytes=health.free_bytes(node_id),
                 )
             )
@@ -115,7 +114,7 @@ class Snapshot:
                         high_watermark=self.high_watermarks.get(key),
                         replicas=tuple(replicas),
                         state=self.health.partition_state(topic.name, partition),
-                        size_bytes=max((sizes[key] for sizes in self._sizes.values() if key in sizes), default=None),
+                        size_bytes=self._sizes.get(partition.leader_id, {}).get(key),
                     )
                 )
         return rows
@@ -128,7 +127,7 @@ class Snapshot:
     def _sizes(self) -> dict[int, dict[TopicPartition, int]]:
         """Broker id -> the size of each of its replicas."""
         return {
-            node_id: {partition: replica.size_bytes for each in dirs for partition, replica in each.replicas.items()}
+            node_id: {key: log.size_bytes for each in dirs for key, log in each.replicas.items() if not log.is_future}
             for node_id, dirs in self.health.log_dirs.items()
             if not isinstance(dirs, KafkaError)
         }

@@ -1,6 +1,6 @@
 """Describes groups and their lag in sentences and as JSON data. No I/O."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -35,9 +35,13 @@ class LagView:
     group: GroupDescription
     lags: tuple[PartitionLag, ...]
     ages: Mapping[TopicPartition, int]
+    #: The partitions with records that the lag leaves out, because the group has no position there.
+    left_out: Collection[TopicPartition] = ()
 
 
-def summary_sentences(group: GroupDescription, lags: Sequence[PartitionLag]) -> list[str]:
+def summary_sentences(
+    group: GroupDescription, lags: Sequence[PartitionLag], left_out: Collection[TopicPartition] = ()
+) -> list[str]:
     """Describe the group's condition in short sentences."""
     sentences = [_STATES.get(group.state, "this client does not know the state")]
     for member in group.members:
@@ -60,6 +64,7 @@ def summary_sentences(group: GroupDescription, lags: Sequence[PartitionLag]) -> 
     unknown_end = [each.partition for each in lags if each.end is None]
     if unknown_end:
         sentences.append(f"the end offset of {format_partitions(unknown_end)} is unknown: deleted, or without a leader")
+    sentences += _left_out_sentences(left_out)
     if behind := [each for each in lags if each.deleted_unread]:
         offsets = count(sum(each.deleted_unread for each in behind), "offset")
         partitions = format_partitions(each.partition for each in behind)
@@ -67,7 +72,13 @@ def summary_sentences(group: GroupDescription, lags: Sequence[PartitionLag]) -> 
     return sentences
 
 
-def group_json(group: GroupDescription, lags: Sequence[PartitionLag]) -> dict[str, Any]:
+def _left_out_sentences(left_out: Collection[TopicPartition]) -> list[str]:
+    return [f"the lag leaves out {format_partitions(left_out)}, where the group has no offset"] if left_out else []
+
+
+def group_json(
+    group: GroupDescription, lags: Sequence[PartitionLag], left_out: Collection[TopicPartition] = ()
+) -> dict[str, Any]:
     return {
         "group": group.group_id,
         "state": group.state,
@@ -76,8 +87,8 @@ def group_json(group: GroupDescription, lags: Sequence[PartitionLag]) -> dict[st
         "assignor": group.assignor,
         "coordinator": group.coordinator,
         "total_lag": total_lag(lags),
-        "is_partial": is_partial(lags),
-        "in_words": summary_sentences(group, lags),
+        "is_partial": is_partial(lags, left_out),
+        "in_words": summary_sentences(group, lags, left_out),
         "why": [
             {"timestamp": each.timestamp, "generation": each.generation, "text": each.text} for each in group.history
         ],
@@ -100,7 +111,7 @@ def lag_json(view: LagView) -> dict[str, Any]:
         "group": view.group.group_id,
         "state": view.group.state,
         "total_lag": total_lag(view.lags),
-        "is_partial": is_partial(view.lags),
+        "is_partial": is_partial(view.lags, view.left_out),
         "oldest_unread_ms": max(view.ages.values(), default=None),
         "partitions": [
             {
@@ -117,15 +128,16 @@ def lag_json(view: LagView) -> dict[str, Any]:
     }
 
 
-def share_group_json(group: GroupDescription, progress: Sequence[ShareProgress]) -> dict[str, Any]:
+def share_group_json(
+    group: GroupDescription, progress: Sequence[ShareProgress], left_out: Collection[TopicPartition] = ()
+) -> dict[str, Any]:
     partitions = [
         each.partition._asdict() | {name: getattr(each, name) for name in ("start_offset", *SHARE_COUNTS)}
         for each in progress
     ]
     summary = {f"total_{name}": total for name, total in totals(progress).items()}
-    return (
-        group_json(group, ()) | summary | {"is_partial": is_partial(progress), "in_words": [], "partitions": partitions}
-    )
+    gaps = {"is_partial": is_partial(progress, left_out), "in_words": _left_out_sentences(left_out)}
+    return group_json(group, ()) | summary | gaps | {"partitions": partitions}
 
 
 def totals(progress: Sequence[ShareProgress]) -> dict[str, int | None]:
@@ -138,9 +150,9 @@ def _sum(numbers: Iterable[int | None]) -> int | None:
     return sum(known) if known else None
 
 
-def is_partial(lags: Iterable[PartitionLag | ShareProgress]) -> bool:
+def is_partial(lags: Iterable[PartitionLag | ShareProgress], left_out: Collection[TopicPartition] = ()) -> bool:
     """Return whether the lag of a partition is unknown, so that the total is only a lower bound."""
-    return any(each.lag is None for each in lags)
+    return bool(left_out) or any(each.lag is None for each in lags)
 
 
 def total_lag(lags: Iterable[PartitionLag]) -> int:

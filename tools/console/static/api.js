@@ -31,6 +31,13 @@ async function request(url, options) {
   return body;
 }
 
+/** Run a step of `poll` whose cost grows with the cluster, and return a pause that limits its share of the time. */
+export async function paced(step) {
+  const began = performance.now();
+  await step();
+  return Math.min(30_000, Math.max(3000, 5 * (performance.now() - began)));
+}
+
 /** Call `step` now and again `intervalMs` after each call, while the tab is visible and until `signal` is aborted. */
 export function poll(signal, intervalMs, step) {
   let wake = () => {};

@@ -268,9 +268,9 @@ export function clusterPage({ show, showStatus, guard, signal }) {
   }
 
   function chartCard({ id, title, unit, curves }) {
-    const latest = (curve) => curve.points.at(-1)?.[curve.field];
+    const latest = ({ points, field }) => format.sum(points.at(-1)?.[field], points.at(-1)?.[`is_${field}_partial`]);
     const entry = (curve) =>
-      h("span", h("i.swatch", { class: curve.color }), `${curve.name} `, h("b", format.number(latest(curve))));
+      h("span", h("i.swatch", { class: curve.color }), `${curve.name} `, h("b", latest(curve)));
     return card(
       title,
       h("span.muted", unit),

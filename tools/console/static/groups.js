@@ -1,6 +1,6 @@
 // The pages of groups and open transactions.
 
-import { get, poll, post } from "./api.js";
+import { get, paced, poll, post } from "./api.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
 import { tabAddress } from "./search_form.js";
@@ -40,48 +40,56 @@ export function groupsPage(page) {
   groupsCard({ ...page, show: (...content) => page.show(heading("Groups"), content) });
 }
 
-/** List all groups, or those with offsets in `topic`. */
+/** Return the notices about what a list of groups may lack. */
+export const groupWarnings = ({ warning, unread }) =>
+  [warning, unread > 0 && `the offsets of ${format.count(unread, "group")} could not be read`].filter(Boolean);
+
+export const groupRow = (group) => [
+  group.group_id,
+  link("groups", group.group_id),
+  pill(group.state),
+  group.type || "classic",
+  group.topics.join(", ") || "–",
+  format.sum(group.lag, group.is_partial),
+];
+
+/** List all groups, or those that read `topic` with their lag in that topic. */
 export function groupsCard({ show, guard, signal }, topic) {
   let filter = "";
-  const order = sorting(
-    { Name: (group) => group.group_id, State: (group) => group.state, Lag: (group) => group.lag },
-    () => refresh(),
-  );
+  const order = sorting({ Name: null, State: null, Lag: null }, () => refresh());
+  const onchange = (text) => {
+    filter = text;
+    refresh();
+  };
+  const render = (warnings, ...content) =>
+    show(
+      warnings.length > 0 && notice("warn", ...warnings),
+      card(topic ? "Groups that read this topic" : "All groups", search("Filter by name", onchange), content),
+    );
+  render([], h("p.muted", "Loading…"));
   const refresh = poll(signal, 3000, () =>
-    guard(async () => {
-      const { groups, total, warning } = await get("groups", { filter });
-      const shown = order.sorted(groups.filter((group) => !topic || group.topics.includes(topic)));
-      const row = (group) => [
-        group.group_id,
-        link("groups", group.group_id),
-        pill(group.state),
-        group.type || "classic",
-        group.topics.join(", ") || "–",
-        format.sum(group.lag, group.is_partial),
-      ];
-      const onchange = (text) => {
-        filter = text;
-        refresh();
-      };
-      const advice = filter
-        ? "Change the filter."
-        : ["Start one with ", h("code", `blumfeld consume ${topic ?? "orders"} --group billing`)];
-      show(
-        warning && notice("warn", warning),
-        card(
-          topic ? "Groups with offsets in this topic" : "All groups",
-          search("Filter by name", onchange),
-          shown.length
-            ? table(["Name", "State", "~Protocol", "~Topics", "#Lag"], shown.map(row), order)
-            : empty("No groups", advice),
+    paced(() =>
+      guard(async () => {
+        const list = await get("groups", { filter, topic: topic ?? "", sort: order.title, descending: order.descending });
+        const { groups, total } = list;
+        const warnings = groupWarnings(list);
+        const advice = filter
+          ? "Change the filter."
+          : ["Start one with ", h("code", `blumfeld consume ${topic ?? "orders"} --group billing`)];
+        const columns = ["Name", "State", "~Protocol", "~Topics", "#Lag"];
+        render(
+          warnings,
+          groups.length
+            ? table(columns, groups.map(groupRow), order)
+            : warnings.length
+              ? empty("Unknown", "Some groups could not be read.")
+              : empty("No groups", advice),
           total > groups.length &&
-            h(
-              "p.muted",
-              `Only the first ${groups.length} of ${format.count(total, "group")} were read. Use the filter.`,
-            ),
-        ),
-      );
-    }),
+            h("p.muted", `The first ${groups.length} of ${format.count(total, "group")}. Sort or filter to see others.`),
+          topic && groups.length > 0 && h("p.legend", `The lag is that in ${topic} only.`),
+        );
+      }),
+    ),
   );
 }
 
@@ -281,12 +289,15 @@ export function transactionsPage({ show, guard, signal }) {
     `${each.producer_id}, epoch ${each.producer_epoch}`,
     each.partitions.slice(0, 10).join("  ") + (each.partitions.length > 10 ? " …" : ""),
   ];
+  show(heading("Transactions"), card("Open transactions", null, h("p.muted", "Loading…")));
   poll(signal, 2000, () =>
     guard(async () => {
       const { transactions, total, warning } = await get("transactions");
       const content = transactions.length
         ? table(["Transactional id", "State", "#Open for", "#Timeout", "Producer", "Partitions"], transactions.map(row))
-        : empty("No transaction is open", "An open transaction holds back read_committed consumers until it ends.");
+        : total > 0 || warning
+          ? empty("Unknown", "Some transactions could not be read.")
+          : empty("No transaction is open", "An open transaction holds back read_committed consumers until it ends.");
       show(
         heading("Transactions"),
         warning && notice("warn", warning),
@@ -294,10 +305,10 @@ export function transactionsPage({ show, guard, signal }) {
           "Open transactions",
           null,
           content,
-          total > 100 &&
+          total > transactions.length &&
             h(
               "p.muted",
-              `The first ${transactions.length} of ${format.number(total)}. For all: blumfeld transaction list`,
+              `${transactions.length} of ${format.number(total)} are shown. For all: blumfeld transaction list`,
             ),
         ),
       );

@@ -4,7 +4,7 @@ import { get, poll, post } from "./api.js";
 import { deadLettersTab } from "./dead_letters.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
-import { groupsCard } from "./groups.js";
+import { groupsCard, groupWarnings } from "./groups.js";
 import { latestTab } from "./latest.js";
 import { recordsTab } from "./records.js";
 import { subjectsList } from "./schemas.js";
@@ -37,7 +37,6 @@ import {
 const PAGE_SIZE = 50;
 /** A topic's rate is the growth of its offsets in about this time. */
 const RATE_WINDOW_MS = 10_000;
-const GROUPS_NAMED_MAX = 2;
 const SCHEMAS_TOPIC = "_schemas";
 const COLUMNS = [
   "Name",
@@ -90,7 +89,7 @@ export function topicsPage({ show, guard, signal }) {
   /** The names on the present page, and what the slower requests have found out about them. */
   let listed = "";
   let activity = new Map();
-  let usage = { groups: [], total: 0 };
+  let usage;
   const refreshDetails = poll(signal, 10_000, async () => {
     if (!listed) return;
     // The list is useful without these columns, and reports the cluster's errors itself.
@@ -119,13 +118,14 @@ export function topicsPage({ show, guard, signal }) {
   }
 
   function groupsOf({ name }) {
-    const groups = usage?.groups.filter((group) => group.topics.includes(name)) ?? [];
-    const others = groups.length - GROUPS_NAMED_MAX;
+    if (!usage) return h("span.muted", "–");
+    const { groups, total } = Object.hasOwn(usage.by_topic, name) ? usage.by_topic[name] : { groups: [], total: 0 };
+    const isWhole = groupWarnings(usage).length === 0;
+    if (total === 0) return h("span.muted", isWhole ? "none" : "unknown");
+    const others = total - groups.length;
     return [
-      groups.slice(0, GROUPS_NAMED_MAX).map((group, index) => [index > 0 && ", ", link("groups", group.group_id)]),
-      others > 0 && ` and ${others} more`,
-      groups.length === 0 &&
-        h("span.muted", usage?.total === usage?.groups.length && activity.has(name) && usage ? "none" : "–"),
+      groups.map((group, index) => [index > 0 && ", ", link("groups", group)]),
+      isWhole ? others > 0 && ` and ${others} more` : others > 0 ? ` and at least ${others} more` : " and maybe more",
     ];
   }
 
