@@ -1,9 +1,9 @@
 """The jobs of the Helm chart: `python -P -m blumfeld.cli.container.chart_jobs check|finish CLIENT_FILE`
 
 `check` runs before an upgrade. It fails if a setting is invalid, if the upgrade would remove a voter or a broker with
-replicas, or if a restart would stop writes. `finish` runs after it: it adds voters, unregisters the brokers that were
-stopped, and creates topics. The variable WANTED holds the fields of `Wanted` as JSON. The last two fields have
-variables of their own, because an image before 0.7.0 refuses fields that it does not know.
+replicas, if a restart would stop writes, or if it cannot find that out. `finish` runs after it: it adds voters,
+unregisters the brokers that were stopped, and creates topics. The variable WANTED holds the fields of `Wanted` as JSON.
+The last three fields have variables of their own, because an image before 0.7.0 refuses fields that it does not know.
 """
 
 import asyncio
@@ -23,7 +23,9 @@ from cli.container.rollout import restart_objections
 from cli.failures import CommandFailed
 from cli.options import read_client_file
 from client.admin.admin import Admin, NewTopic
-from client.admin.health import check_health
+from client.admin.health import Health, check_health
+from client.errors import AuthenticationError
+from client.network.metadata import ClusterDescription
 from client.wording import count, join_ids
 from cluster.config.further_brokers import ID_STEP
 from cluster.config.properties import BrokerProperties
@@ -49,10 +51,18 @@ class Wanted:
     topics: Sequence[NewTopic] = ()
     settings: Mapping[str, str] = field(default_factory=dict)
     allows_outage: bool = False
+    #: The roles, "brokers" and "controllers", of which the upgrade is known to restart and remove no pod.
+    unchanged: Collection[str] = ()
 
     @property
     def brokers(self) -> set[int]:
         return {pod + index * ID_STEP for pod in range(self.pods) for index in range(self.brokers_per_pod)}
+
+    @property
+    def restarted(self) -> set[int]:
+        """The brokers and controllers that the upgrade may restart."""
+        roles = {"brokers": self.brokers, "controllers": self.controllers}
+        return {each for role, ids in roles.items() if role not in self.unchanged for each in ids}
 
     def surplus(self, hosts: Mapping[int, str]) -> list[int]:
         """Return the brokers that the chart has started and no longer wants, given each broker's advertised host."""
@@ -63,7 +73,7 @@ class Wanted:
 def objections(
     wanted: Wanted, hosts: Mapping[int, str], replicas: Iterable[Collection[int]], voters: Collection[int]
 ) -> Iterator[str]:
-    """Yield the reasons against the upgrade, each with its cure. `replicas` has the brokers of every partition."""
+    """Yield the reasons against the upgrade, each with its fix. `replicas` has the brokers of every partition."""
     held = [broker for brokers in replicas for broker in brokers]
     for broker in wanted.surplus(hosts):
         if number := held.count(broker):
@@ -93,30 +103,49 @@ async def check(target: Target, wanted: Wanted, namespace: str) -> list[str]:
     """Return the reasons against the upgrade."""
     if errors := list(setting_errors(wanted.settings)):
         return errors
+    if not wanted.restarted:
+        print("the upgrade restarts no pod, so the cluster was not checked")
+        return []
     try:
         async with open_admin(target) as admin:
-            quorum, hosts = await admin.describe_quorum(), await _hosts(admin)
             health = await check_health(admin, target.timeout_ms)
     except (KafkaError, ConfigError) as error:
-        return await asyncio.to_thread(_check_without_response, wanted, namespace, error)
-    replicas, voters = [each.replicas for each in health.partitions], [each.node_id for each in quorum.voters]
-    outages = () if wanted.allows_outage else restart_objections(health, {*wanted.brokers, *wanted.controllers})
+        return await asyncio.to_thread(_unchecked_objections, wanted, namespace, error)
+    if isinstance(health.quorum, KafkaError):
+        return await asyncio.to_thread(_unchecked_objections, wanted, namespace, health.quorum)
+    replicas, voters = [each.replicas for each in health.partitions], [each.node_id for each in health.quorum.voters]
     return [
-        *objections(wanted, hosts, replicas, voters),
-        *(f"{each} -> bring it back first, {_OVERRIDE}" for each in outages),
+        *objections(wanted, _hosts(health.cluster), replicas, voters),
+        *(() if wanted.allows_outage else _outage_objections(wanted, health)),
     ]
 
 
-def _check_without_response(wanted: Wanted, namespace: str, error: KafkaError | ConfigError) -> list[str]:
-    """The upgrade may be the cure for a cluster that is down. Argo CD also runs this job before the installation."""
+def _outage_objections(wanted: Wanted, health: Health) -> Iterator[str]:
+    if unknown := [each.name for each in health.topics if each.name not in health.min_insync]:
+        yield f"min.insync.replicas of {unknown[0]} cannot be read -> run the upgrade again, {_OVERRIDE}"
+    if health.has_no_controller:
+        yield f"the cluster cannot be checked: {health.problems()[0]} -> bring the controllers back first, {_OVERRIDE}"
+    for each in restart_objections(health, wanted.restarted):
+        yield f"{each} -> bring it back first, {_OVERRIDE}"
+
+
+def _unchecked_objections(wanted: Wanted, namespace: str, error: KafkaError | ConfigError) -> list[str]:
+    """An error does not show that the cluster is down: it may serve clients that this job cannot imitate or reach."""
     service, pod = f"{wanted.name}.{namespace}.svc", f"{wanted.name}-{wanted.pods}"
     if _has_address(f"{pod}.{service}"):
-        return [f"pod {pod} may hold replicas, and the cluster does not tell: {error} -> keep brokers.count"]
-    is_own_fault = isinstance(error, ConfigError) or error.code is ErrorCode.SASL_AUTHENTICATION_FAILED
-    if is_own_fault and not wanted.allows_outage and _has_address(service):
-        return [f"the cluster cannot be checked: {error} -> correct the secrets, {_OVERRIDE}"]
-    print(f"nothing was checked, because the cluster does not respond: {error}")
-    return []
+        return [f"pod {pod} may hold replicas, and the cluster cannot be checked: {error} -> keep brokers.count"]
+    if wanted.allows_outage:
+        print(f"nothing was checked, and jobs.allowOutage accepts that: {error}")
+        return []
+    if not _has_address(service):
+        # Argo CD also runs this job before the installation.
+        print(f"nothing was checked, because {service} has no address, so no pod is running")
+        return []
+    fix = "correct the secrets" if isinstance(error, ConfigError | AuthenticationError) else "bring the pods back first"
+    return [
+        f"the cluster cannot be checked: {error} -> {fix}, {_OVERRIDE}. A rolling update cannot turn TLS or "
+        "authentication on or off: for that, run helm uninstall and install again, which keeps the volumes"
+    ]
 
 
 async def finish(target: Target, wanted: Wanted) -> list[str]:
@@ -124,8 +153,12 @@ async def finish(target: Target, wanted: Wanted) -> list[str]:
     while True:
         try:
             async with open_admin(target) as admin:
+                cluster = await admin.describe_cluster()
                 # Topics that are created earlier would have their replicas on the first pods only.
-                missing = wanted.brokers - {each.node_id for each in (await admin.describe_cluster()).brokers}
+                missing = wanted.brokers - {each.node_id for each in cluster.brokers}
+                if "brokers" in wanted.unchanged:
+                    # These are not restarting, so they may stay down for long.
+                    missing -= {each.node_id for each in cluster.fenced}
                 if not missing:
                     await _resize(admin, target, wanted)
                     return await _create_topics(admin, wanted.topics)
@@ -140,7 +173,7 @@ async def _resize(admin: Admin, target: Target, wanted: Wanted) -> None:
     for controller in sorted(set(wanted.controllers) - voters):
         await admin.add_voter(controller)
         print(f"added controller {controller}")
-    for broker in wanted.surplus(await _hosts(admin)):
+    for broker in wanted.surplus(_hosts(await admin.describe_cluster())):
         # This also moves the replicas of topics that were created after the check.
         await moves.remove(target, broker, throttle=_THROTTLE_BYTES_PER_S)
 
@@ -159,8 +192,7 @@ async def _create_topics(admin: Admin, topics: Sequence[NewTopic]) -> list[str]:
     return failures
 
 
-async def _hosts(admin: Admin) -> dict[int, str]:
-    cluster = await admin.describe_cluster()
+def _hosts(cluster: ClusterDescription) -> dict[int, str]:
     return {each.node_id: each.endpoint.host for each in (*cluster.brokers, *cluster.fenced)}
 
 
@@ -180,6 +212,7 @@ def main(step: str, client_file: str) -> int:
     fields = json.loads(os.environ["WANTED"])
     fields["settings"] = json.loads(os.environ.get("SETTINGS", "{}"))
     fields["allows_outage"] = os.environ.get("ALLOW_OUTAGE") == "true"
+    fields["unchanged"] = os.environ.get("UNCHANGED", "").split()
     wanted = Wanted(**{**fields, "topics": [NewTopic(**each) for each in fields["topics"]]})
     settings = read_client_file(Path(client_file))
     target = Target(bootstrap_servers=settings.pop("bootstrap.servers"), timeout_ms=_TIMEOUT_MS, settings=settings)

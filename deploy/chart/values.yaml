@@ -13,11 +13,12 @@ image:
 
 brokers:
   count: 3
-  # A StatefulSet cannot change this after the installation.
+  # To change the size later, see docs/kubernetes.md.
   storage:
     size: 20Gi
     className: ""
   # The requests default to 500m and 512Mi for each of a pod's blumfeld.brokers, or once if that resource has a limit.
+  # A lower limit also lowers the default request.
   resources: {}
   nodeSelector: {}
   tolerations: []
@@ -54,7 +55,7 @@ tls:
 
 auth:
   # A secret whose keys are user names and whose values are passwords, with at least `node` and `admin`. It turns on
-  # logins and ACLs.
+  # authentication and ACLs.
   existingSecret: ""
 
 # A service for each broker pod. Pod N is advertised as host:(port + N).
@@ -107,8 +108,11 @@ metrics:
 # The jobs that run before and after an upgrade.
 jobs:
   timeoutSeconds: 1800
-  # Upgrade although a restart would stop writes, because another pod is down or behind.
+  # Upgrade although a restart would stop writes, or although the cluster cannot be checked.
   allowOutage: false
+  # Of the jobs, and of their pods only, such as `sidecar.istio.io/inject: "false"`.
+  annotations: {}
+  podAnnotations: {}
   resources: {}
 
 # For the nodes, in the form of a pod's own fields. Variables named KAFKA_* are settings.

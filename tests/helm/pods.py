@@ -1,4 +1,4 @@
-"""Stands in for the kubelets and for DNS: runs each scheduled pod with the programs on the PATH.
+"""Replaces the kubelets: runs each scheduled pod with the programs on the PATH.
 
 A pod has its own network namespace and address, its own /dev/shm, and its volumes at their mount paths. The caller must
 have its own network and mount namespaces.
@@ -20,9 +20,15 @@ from pathlib import Path
 from urllib.error import HTTPError
 
 from tests.helm.containers import environment, expand, pod_fields
+from tests.helm.dns import Dns
 
 ROOT = Path(__file__).parents[2]
-_HOSTS_BYTES = 8192
+_NAME_SERVERS = ("10.0.0.1", "fd00:10::1")
+_RESOLVER_FILES = {
+    "hosts": "127.0.0.1 localhost\n",
+    "nsswitch.conf": "hosts: files dns\n",
+    "resolv.conf": "".join(f"nameserver {each}\n" for each in _NAME_SERVERS),
+}
 _ENTRY_POINT = ["python", "-P", "-m", "blumfeld.cli.container"]
 
 
@@ -139,9 +145,10 @@ class Pods:
         self.path = f"{directory}:{os.environ['PATH']}"
         shell("ip link add br0 address 02:00:00:00:00:01 up type bridge; ip address add 10.0.0.1/16 dev br0")
         shell("ip address add fd00:10::1/64 nodad dev br0")
-        for name, text in {"hosts": "127.0.0.1 localhost\n", "nsswitch.conf": "hosts: files\n"}.items():
+        for name, text in _RESOLVER_FILES.items():
             (directory / name).write_text(text)
             shell(f"mount --bind {directory}/{name} /etc/{name}")
+        self._dns = Dns(_NAME_SERVERS)
         for name in machines:
             capacity = {"cpu": "16", "memory": "64Gi", "pods": "100"}
             metadata = {"name": name, "labels": {"kubernetes.io/hostname": name}}
@@ -155,7 +162,8 @@ class Pods:
         self._thread.join()
         for pod in self.running.values():
             pod.kill()
-        shell("ip link delete br0; umount /etc/hosts /etc/nsswitch.conf")
+        self._dns.close()
+        shell(f"ip link delete br0; cd /etc; umount {' '.join(_RESOLVER_FILES)}")
         assert not (failure := self.directory / "failure").exists(), failure.read_text()
 
     def last(self, prefix):
@@ -201,7 +209,7 @@ class Pods:
             if uid not in self.running and "nodeName" in spec["spec"] and not is_deleted:
                 self.running[uid] = Pod(self, spec, next(self._numbers))
                 self.started.append(self.running[uid])
-                self._write_hosts()
+                self._publish_names()
             pod = self.running.get(uid)
             path = "/api/v1/namespaces/{namespace}/pods/{name}".format(**spec["metadata"])
             if pod is not None and is_deleted and not pod.is_stopping:
@@ -214,7 +222,7 @@ class Pods:
                 ready = {"type": "Ready", "status": str(status[1]), "lastTransitionTime": now}
                 self.plane.call(f"{path}/status", "PATCH", {"status": {"phase": status[0], "conditions": [ready]}})
                 pod.reported = status
-        self._write_hosts()
+        self._publish_names()
         for namespace in {pod.namespace for pod in self.running.values()}:
             secrets = self.secrets(namespace)
             for pod in self.running.values():
@@ -226,18 +234,11 @@ class Pods:
         for name in filter(None, absent):
             self.most_unready[name] = max(self.most_unready.get(name, 0), absent.count(name))
 
-    def _write_hosts(self):
-        """Give each pod its name, and the newest pod of each service the service's name too.
-
-        A name cannot have several addresses here, because gRPC's resolver merges the lines that share a name.
-        """
-        lines, services = ["127.0.0.1 localhost"], set()
-        for pod in reversed(self.running.values()):
-            if pod.process.poll() is None:
-                service = pod.spec["metadata"]["labels"]["app"]
-                names = [f"{pod.name}.{service}", *{service} - services]
-                services.add(service)
-                lines.append(" ".join([pod.address, *names, *(f"{name}.{pod.namespace}.svc" for name in names)]))
-        # The file is a mount point, so it is overwritten in one piece instead of being replaced.
-        with (self.directory / "hosts").open("r+") as file:
-            file.write("\n".join(lines).ljust(_HOSTS_BYTES, "\n"))
+    def _publish_names(self):
+        """Give each pod its name, and each service the addresses of all its pods, also of dead ones, oldest first."""
+        addresses = {}
+        for pod in self.running.values():
+            service = f"{pod.spec['metadata']['labels']['app']}.{pod.namespace}.svc"
+            for name in (service, f"{pod.name}.{service}"):
+                addresses.setdefault(name, []).append(pod.address)
+        self._dns.addresses = addresses

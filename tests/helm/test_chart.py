@@ -20,6 +20,7 @@ from cluster.config.further_brokers import further_brokers
 from cluster.config.node import node_config
 from cluster.config.properties import BrokerProperties
 from tests.helm.containers import environment, expand, pod_fields
+from tests.releases import LAST_RELEASE
 
 pytestmark = pytest.mark.skipif(not shutil.which("helm"), reason="run it with: make chart")
 
@@ -66,7 +67,7 @@ EVERYTHING = {
 
 
 def helm(values, *arguments):
-    arguments = arguments or ("template", "blumfeld", CHART)
+    arguments = arguments or ("template", "blumfeld", CHART, "--api-versions=batch/v1/Job")
     command = ["helm", *arguments, "--kube-version=1.28.0", "-f", "-"]
     return subprocess.run(command, input=json.dumps(values), capture_output=True, text=True)
 
@@ -234,11 +235,49 @@ def test_the_image_is_that_of_this_release_unless_it_has_a_tag(image, name):
         ({}, "1500m", "1536Mi"),
         ({"requests": {"cpu": 2}}, 2, "1536Mi"),
         ({"limits": {"memory": "1Gi"}}, "1500m", "512Mi"),
+        ({"limits": {"memory": "256Mi", "cpu": 0.25}}, 0.25, "256Mi"),
+        ({"limits": {"memory": "500M", "cpu": "1"}}, "500m", "500M"),
+        ({"limits": {"memory": 1 << 28, "cpu": "499m"}}, "499m", 1 << 28),
+        ({"limits": {"memory": "0.6Gi"}}, "1500m", "512Mi"),
     ],
 )
 def test_the_default_requests_grow_with_the_brokers_of_a_pod(resources, cpu, memory):
     container = node_container({"settings": {"blumfeld.brokers": 3}, "brokers": {"resources": resources}})
     assert container["resources"] == resources | {"requests": {"cpu": cpu, "memory": memory}}
+
+
+def test_a_low_limit_also_lowers_the_default_request_of_a_controller():
+    rendered = render({"controllers": {"dedicated": True, "resources": {"limits": {"memory": "128Mi"}}}})
+    (container,) = rendered["StatefulSet", "blumfeld-controller"]["spec"]["template"]["spec"]["containers"]
+    assert container["resources"]["requests"] == {"cpu": "100m", "memory": "128Mi"}
+
+
+def test_all_objects_have_the_standard_labels_and_the_selectors_of_the_last_release(tmp_path):
+    archive = subprocess.check_output(["git", "archive", LAST_RELEASE, "deploy/chart"], cwd=DEPLOY.parent)
+    subprocess.run(["tar", "-xC", tmp_path], input=archive, check=True)
+    rendered = render(EVERYTHING)
+    for key, released in render(EVERYTHING, "template", "blumfeld", tmp_path / "deploy/chart").items():
+        for field in ("selector", "volumeClaimTemplates"):
+            assert rendered[key]["spec"].get(field) == released["spec"].get(field)
+    for each in rendered.values():
+        for metadata in (each["metadata"], each["spec"].get("template", each)["metadata"]):
+            assert {f"app.kubernetes.io/{name}" for name in ("name", "instance", "component")} < set(metadata["labels"])
+
+
+def test_the_annotations_of_the_jobs_reach_nothing_else():
+    jobs = {"annotations": {"owner": "events"}, "podAnnotations": {"inject": "false"}}
+    for (kind, _), each in render({"jobs": jobs, "podAnnotations": {"inject": "true"}}).items():
+        assert ("owner" in each["metadata"].get("annotations", ())) == (kind == "Job")
+        if template := each["spec"].get("template"):
+            assert template["metadata"]["annotations"] == {"inject": "false" if kind == "Job" else "true"}
+
+
+def test_a_changed_job_has_a_new_name_unless_helm_replaces_it():
+    def names(values, *options):
+        return {name for kind, name in render(values, "template", "blumfeld", CHART, *options) if kind == "Job"}
+
+    assert names({}).isdisjoint(names({"image": {"tag": "1"}}))
+    assert names({}, "--api-versions=batch/v1/Job") == {"blumfeld-check", "blumfeld-finish"}
 
 
 def test_more_brokers_change_no_pod_and_are_no_controllers(start):

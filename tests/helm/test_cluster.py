@@ -42,7 +42,7 @@ class Release:
     """The release `blumfeld` in one namespace."""
 
     def __init__(self, pods, namespace):
-        self.pods, self.namespace, self.values = pods, namespace, {}
+        self.pods, self.namespace, self.values, self.command_pod = pods, namespace, {}, "blumfeld-0"
 
     def kubectl(self, *arguments, **options):
         return self.pods.plane.run("kubectl", "-n", self.namespace, *arguments, **options)
@@ -50,9 +50,9 @@ class Release:
     def helm(self, *arguments, **options):
         return self.pods.plane.run("helm", "-n", self.namespace, *arguments, **options)
 
-    def upgrade(self, *options, check=True, **values):
+    def upgrade(self, *options, check=True, chart=ROOT / "deploy/chart", **values):
         self.values |= values
-        arguments = ("upgrade", "--install", "blumfeld", ROOT / "deploy/chart", "-f", "-", "--wait", "--timeout=10m")
+        arguments = ("upgrade", "--install", "blumfeld", chart, "-f", "-", "--wait", "--timeout=10m")
         return self.helm(*arguments, *options, text=json.dumps(self.values), check=check)
 
     def secret(self, name, keys):
@@ -62,7 +62,7 @@ class Release:
     def command(self, line, *arguments):
         """Return a command as the chart's notes give it."""
         target = ("-F", "/dev/shm/admin.properties") if "auth" in self.values else ("-b", "localhost:9092")
-        return self.pods.last("blumfeld-0").command("blumfeld", *line.split(), *target, "--timeout=60s", *arguments)
+        return self.pods.last(self.command_pod).command("blumfeld", *line.split(), *target, "--timeout=60s", *arguments)
 
     def run(self, line, *arguments, text=None, check=True):
         done = subprocess.run(self.command(line, *arguments), input=text, capture_output=True, text=True)
@@ -137,9 +137,19 @@ def test_an_upgrade_stops_no_pod_on_which_writes_depend(release, pods):
     first, *others = (pods.last(f"blumfeld-{index}") for index in range(3))
     assert release.upgrade(settings={"log.retention.hours": "3d"}, check=False).returncode
     assert "settings: log.retention.hours" in pods.last("blumfeld-check").log()
+    release.secret("users", PASSWORDS)
+    assert release.upgrade("--set=auth.existingSecret=users", settings={}, check=False).returncode
+    assert "run helm uninstall and install again" in pods.last("blumfeld-check").log()
+
+    # The dead pod's address stays the first of the service, and no longer responds.
     first.kill()
+    release.command_pod = "blumfeld-1"
+    wait_for(lambda: "broker 0 is down" in release.run("cluster status", check=False) or None, "the fencing", 120)
+    release.upgrade("--wait=hookOnly", topics=[{"name": "added", "replicas": 2}])
+    assert "restarts no pod" in pods.last("blumfeld-check").log()
+    assert "created topic added" in pods.last("blumfeld-finish").log()
     assert release.upgrade(settings={"log.retention.hours": 72}, check=False).returncode
-    assert "restarting pod 2 would stop writes to 3 partitions" in pods.last("blumfeld-check").log()
+    assert "restarting pod 2 would stop writes" in pods.last("blumfeld-check").log()
     assert not any(pod.is_stopping for pod in others)
     release.upgrade(jobs={"allowOutage": True})
     release.run("cluster status --wait")
@@ -147,7 +157,7 @@ def test_an_upgrade_stops_no_pod_on_which_writes_depend(release, pods):
 
 @pytest.mark.parametrize("secrets", [("tls", "auth"), ("auth",)])
 def test_the_check_passes_before_the_installation_and_its_secrets_as_argo_cd_runs_it(release, secrets):
-    values = (f"--set={each}.existingSecret=later" for each in secrets)
+    values = ("--api-versions=batch/v1/Job", *(f"--set={each}.existingSecret=later" for each in secrets))
     jobs = release.helm("template", "blumfeld", ROOT / "deploy/chart", "-s", "templates/jobs.yaml", *values).stdout
     release.kubectl("apply", "-l", "app=blumfeld-check", "-f", "-", text=jobs)
     release.kubectl("wait", "--for=condition=complete", "job/blumfeld-check", "--timeout=2m")
@@ -237,12 +247,14 @@ def test_pods_with_only_ipv6_addresses_serve_all_ports(release, pods):
     assert "blumfeld_node_ready 1" in get("blumfeld-0.blumfeld", 9404, "/metrics")
 
 
-def test_one_node_grows_to_three_voters_and_an_upgrade_cures_a_wrong_setting(release, pods):
+def test_one_node_grows_to_three_voters_and_an_upgrade_fixes_a_wrong_setting(release, pods):
     one = {"brokers": {"count": 1}, "controllers": {"count": 1}}
     release.upgrade(**one)
     release.upgrade("--no-hooks", "--wait=hookOnly", settings={"num.partitions": "many"})
     wait_for(lambda: "cannot start" in pods.last("blumfeld-0").log() or None, "the node refuses the setting", 120)
-    release.upgrade(settings={})
+    assert release.upgrade(settings={}, check=False).returncode
+    assert "the cluster cannot be checked" in pods.last("blumfeld-check").log()
+    release.upgrade("--set=jobs.allowOutage=true")
     assert "nothing was checked" in pods.last("blumfeld-check").log()
     release.upgrade(brokers={"count": 3}, controllers={"count": 3})
     assert "added controller 2" in pods.last("blumfeld-finish").log()
@@ -262,3 +274,50 @@ def test_the_manifest_updates_that_of_the_last_release_under_load(release, pods)
         apply((ROOT / "deploy/kubernetes.yaml").read_text())
     assert pods.last("blumfeld-0") is not before
     release.run("cluster status --wait")
+
+
+def test_the_chart_of_the_last_release_is_upgraded_under_load_with_its_values(release, pods, tmp_path):
+    shell(f"git -C {ROOT} archive {LAST_RELEASE} deploy/chart | tar -xC {tmp_path}")
+    release.upgrade(chart=tmp_path / "deploy/chart", topics=[{"name": "orders"}], console={"enabled": True})
+    with release.load("orders"):
+        release.upgrade("--reuse-values")
+    assert pods.last("blumfeld-0").spec["metadata"]["labels"]["app.kubernetes.io/instance"] == "blumfeld"
+    release.run("cluster status --wait")
+
+
+def test_only_an_upgrade_that_leaves_the_pods_as_they_are_skips_the_check(release, pods):
+    def skips_check(*options):
+        jobs = release.upgrade("--dry-run=server", *options).stdout
+        return re.findall(r'name: UNCHANGED\s+value: "(.+)"', jobs)[:1]
+
+    resources = {"limits": {"memory": "0.25Gi", "cpu": 0.25}}
+    release.upgrade(brokers={"count": 1, "resources": resources}, controllers={"count": 1, "dedicated": True})
+    assert skips_check() == skips_check("--set=brokers.count=2") == ["brokers controllers"]
+    assert skips_check("--set=controllers.resources.limits.memory=128Mi") == ["brokers"]
+    assert skips_check("--set=podLabels.team=events") == []
+
+    release.upgrade()
+    hooks = release.helm("get", "hooks", "blumfeld").stdout.split("\n---\n")
+    assert [re.search(r'UNCHANGED\s+value: "(.*)"', each)[1] for each in hooks if "pre-rollback" in each] == [""]
+    release.kubectl("set", "image", "statefulset/blumfeld", "blumfeld=edited")
+    assert skips_check() == ["controllers"]
+
+
+def test_volumes_are_enlarged_as_the_manual_says(release, pods):
+    release.upgrade(brokers={"count": 1}, controllers={"count": 1})
+    before, larger = pods.last("blumfeld-0"), {"count": 2, "storage": {"size": "50Gi"}}
+    assert "--cascade=orphan" in release.upgrade(brokers=larger, check=False).stderr
+    # The volumes of this test have no storage class, so their claims cannot grow.
+    release.kubectl("delete", "statefulset", "blumfeld", "--cascade=orphan")
+    release.upgrade()
+    assert pods.last("blumfeld-0") is before
+    assert "50Gi" in release.kubectl("get", "persistentvolumeclaim", "data-blumfeld-1").stdout
+
+
+def test_the_rendered_chart_is_applied_repeatedly(release):
+    for topic in ("first", "second", "second"):
+        values = ("--set=brokers.count=1,controllers.count=1", f"--set=topics[0].name={topic}")
+        text = release.helm("template", "blumfeld", ROOT / "deploy/chart", *values).stdout
+        release.kubectl("apply", "-f", "-", text=text)
+    release.kubectl("wait", "--for=condition=complete", "jobs", "-l", "app=blumfeld-finish", "--timeout=5m")
+    assert release.run("topic list --format kafka").split() == ["first", "second"]

@@ -62,11 +62,31 @@ securityContext:
   {{- toYaml .Values.podSecurityContext | nindent 2 }}
 {{- end }}
 
-{{/* Arguments: root, and the value of the label that selects the pod. */}}
+{{/* The standard labels that stay the same in every upgrade, so that they restart no pod. Arguments: root, and component. */}}
+{{- define "blumfeld.identityLabels" -}}
+app.kubernetes.io/name: {{ quote .root.Chart.Name }}
+app.kubernetes.io/instance: {{ quote .root.Release.Name }}
+app.kubernetes.io/component: {{ .component }}
+{{- end }}
+
+{{/* The labels of an object. Selectors use only `app`, because they cannot change. Arguments: root, app, and component. */}}
+{{- define "blumfeld.labels" -}}
+{{- $image := .root.Values.image -}}
+{{- $version := $image.tag | default (ternary "" .root.Chart.AppVersion (contains ":" (base $image.repository))) -}}
+app: {{ .app }}
+{{ include "blumfeld.identityLabels" . }}
+{{- if regexMatch `^[A-Za-z0-9]([\w.-]{0,61}[A-Za-z0-9])?$` $version }}
+app.kubernetes.io/version: {{ quote $version }}
+{{- end }}
+app.kubernetes.io/managed-by: {{ .root.Release.Service }}
+helm.sh/chart: {{ printf "%s-%s" .root.Chart.Name .root.Chart.Version | replace "+" "_" | trunc 63 | trimSuffix "-" }}
+{{- end }}
+
+{{/* Arguments: root, app, component, and optionally annotations, which take precedence over podAnnotations. */}}
 {{- define "blumfeld.podMetadata" -}}
 labels:
-  {{- merge (dict "app" .app) (.root.Values.podLabels | default dict) | toYaml | nindent 2 }}
-{{- with .root.Values.podAnnotations }}
+  {{- merge (dict "app" .app) (.root.Values.podLabels | default dict) (include "blumfeld.identityLabels" . | fromYaml) | toYaml | nindent 2 }}
+{{- with mergeOverwrite dict (.root.Values.podAnnotations | default dict) (.annotations | default dict) }}
 annotations:
   {{- toYaml . | nindent 2 }}
 {{- end }}
@@ -92,14 +112,36 @@ securityContext:
     drop: [ALL]
 {{- end }}
 
-{{/* The default requests grow with a pod's brokers, unless they might then exceed a limit. The argument is the root. */}}
-{{- define "blumfeld.brokerResources" -}}
-{{- $given := .Values.brokers.resources | default dict -}}
+{{/* A Kubernetes quantity, such as 500m or 1.5Gi, as a plain number. */}}
+{{- define "blumfeld.quantity" -}}
+{{- $units := dict "" 1 "m" 0.001 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 "Pi" 1125899906842624 -}}
+{{- $unit := regexFind "[A-Za-z]*$" (toString .) -}}
+{{- mulf (trimSuffix $unit (toString .) | float64) (get $units $unit | default 0) -}}
+{{- end }}
+
+{{/*
+The resources of a node. The default requests grow with a pod's brokers unless that resource has a limit, and never
+exceed a limit. Arguments: root, pool, and hasBrokers.
+*/}}
+{{- define "blumfeld.nodeResources" -}}
+{{- $given := deepCopy (.pool.resources | default dict) -}}
 {{- $limits := $given.limits | default dict -}}
-{{- $brokers := include "blumfeld.brokersPerPod" . -}}
-{{- $cpu := printf "%dm" (mul 500 (ternary 1 $brokers (hasKey $limits "cpu"))) -}}
-{{- $memory := printf "%dMi" (mul 512 (ternary 1 $brokers (hasKey $limits "memory"))) -}}
-{{- mergeOverwrite (dict "requests" (dict "cpu" $cpu "memory" $memory)) $given | toYaml -}}
+{{- $defaults := dict "cpu" "100m" "memory" "256Mi" -}}
+{{- if .hasBrokers -}}
+  {{- $brokers := include "blumfeld.brokersPerPod" .root -}}
+  {{- $_ := set $defaults "cpu" (printf "%dm" (mul 500 (ternary 1 $brokers (hasKey $limits "cpu")))) -}}
+  {{- $_ := set $defaults "memory" (printf "%dMi" (mul 512 (ternary 1 $brokers (hasKey $limits "memory")))) -}}
+  {{- $given = mergeOverwrite (dict "requests" (deepCopy $defaults)) $given -}}
+{{- end -}}
+{{- range $name, $default := $defaults -}}
+  {{- $limit := get $limits $name -}}
+  {{- if and $limit (eq (toString (get ($given.requests | default dict) $name)) $default) -}}
+    {{- if lt (include "blumfeld.quantity" $limit | float64) (include "blumfeld.quantity" $default | float64) -}}
+      {{- $_ := set $given.requests $name $limit -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+{{- toYaml $given -}}
 {{- end }}
 
 {{- define "blumfeld.namespaceVariable" -}}

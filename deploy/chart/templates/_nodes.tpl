@@ -98,17 +98,129 @@ keep_key_store external-tls external-key-store
 exec python -P -m blumfeld.node.container
 {{- end }}
 
+{{/* The pod template of a StatefulSet. Arguments: root, name, pool, and hasBrokers. */}}
+{{- define "blumfeld.nodePod" -}}
+{{- $values := .root.Values -}}
+{{- $hasControllers := not (and .hasBrokers $values.controllers.dedicated) -}}
+metadata:
+  {{- include "blumfeld.podMetadata" (dict "root" .root "app" .name "component" (ternary "broker" "controller" .hasBrokers)) | nindent 2 }}
+spec:
+  # Gives a node time to hand over its leaderships before it stops.
+  terminationGracePeriodSeconds: 60
+  {{- include "blumfeld.pod" .root | nindent 2 }}
+  {{- range $key, $value := pick .pool "nodeSelector" "tolerations" "topologySpreadConstraints" "affinity" "priorityClassName" }}
+  {{- if $value }}
+  {{- dict $key $value | toYaml | nindent 2 }}
+  {{- end }}
+  {{- end }}
+  {{- if not .pool.affinity }}
+  # Two nodes on one machine would fail together.
+  affinity:
+    podAntiAffinity:
+      preferredDuringSchedulingIgnoredDuringExecution:
+        - weight: 100
+          podAffinityTerm:
+            topologyKey: kubernetes.io/hostname
+            labelSelector:
+              matchLabels:
+                app: {{ .name }}
+  {{- end }}
+  containers:
+    - name: blumfeld
+      {{- include "blumfeld.container" .root | nindent 6 }}
+      command:
+        - sh
+        - -ec
+        - |
+          {{- include "blumfeld.nodeScript" . | trim | nindent 10 }}
+      env:
+        - name: POD
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.name
+        {{- include "blumfeld.namespaceVariable" . | nindent 8 }}
+        - name: KAFKA_NODE_ID
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+        - name: KAFKA_BLUMFELD_MACHINE
+          valueFrom:
+            fieldRef:
+              fieldPath: spec.nodeName
+        {{- if and .hasBrokers $values.external.enabled }}
+        - name: EXTERNAL_HOST
+          {{- if $values.external.host }}
+          value: {{ quote $values.external.host }}
+          {{- else }}
+          valueFrom:
+            fieldRef:
+              fieldPath: status.hostIP
+          {{- end }}
+        {{- end }}
+        {{- include "blumfeld.settings" . | trim | nindent 8 }}
+        {{- with $values.extraEnv }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      {{- with $values.extraEnvFrom }}
+      envFrom:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+      ports:
+        {{- if .hasBrokers }}
+        - name: kafka
+          containerPort: 9092
+        {{- end }}
+        {{- if $hasControllers }}
+        - name: controller
+          containerPort: 9093
+        {{- end }}
+        {{- if $values.metrics.enabled }}
+        - name: metrics
+          containerPort: 9404
+        {{- end }}
+      # There is no liveness probe: a node that cannot continue exits by itself, and restarting nodes that are
+      # waiting for a majority would only keep them from forming one.
+      readinessProbe:
+        # Passes while the node's replicas are in sync. Updates and the disruption budget wait for that.
+        exec:
+          command: [blumfeld-health]
+        periodSeconds: 5
+        timeoutSeconds: 5
+        failureThreshold: 2
+      resources:
+        {{- include "blumfeld.nodeResources" . | nindent 8 }}
+      volumeMounts:
+        - name: data
+          mountPath: /var/lib/blumfeld
+        {{- with include "blumfeld.secretMounts" .root | trim }}
+        {{- nindent 8 . }}
+        {{- end }}
+        {{- if include "blumfeld.externalSecret" . }}
+        - {name: external-tls, mountPath: /run/blumfeld/external-tls, readOnly: true}
+        {{- end }}
+        {{- with $values.extraVolumeMounts }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+  {{- with concat (include "blumfeld.secretVolumes" . | fromYamlArray) ($values.extraVolumes | default list) }}
+  volumes:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+{{- end }}
+
 {{/* A headless service, a disruption budget and a StatefulSet. Arguments: root, name, pool, and hasBrokers. */}}
 {{- define "blumfeld.nodes" -}}
 {{- $values := .root.Values -}}
 {{- $hasControllers := not (and .hasBrokers $values.controllers.dedicated) -}}
+{{- $labels := include "blumfeld.labels" (dict "root" .root "app" .name "component" (ternary "broker" "controller" .hasBrokers)) -}}
+{{- $pod := include "blumfeld.nodePod" . -}}
+{{- include "blumfeld.refuseOtherStorage" . -}}
 # Gives each node a stable DNS name, for clients and the other nodes.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ .name }}
   labels:
-    app: {{ .name }}
+    {{- $labels | nindent 4 }}
 spec:
   clusterIP: None
   # Nodes must find each other before they are ready, because readiness needs a majority of the controllers.
@@ -135,7 +247,7 @@ kind: PodDisruptionBudget
 metadata:
   name: {{ .name }}
   labels:
-    app: {{ .name }}
+    {{- $labels | nindent 4 }}
 spec:
   maxUnavailable: 1
   selector:
@@ -147,7 +259,9 @@ kind: StatefulSet
 metadata:
   name: {{ .name }}
   labels:
-    app: {{ .name }}
+    {{- $labels | nindent 4 }}
+  annotations:
+    checksum/pod-template: {{ include "blumfeld.checksum" $pod | quote }}
 spec:
   serviceName: {{ .name }}
   # Before you lower this, move the replicas: see docs/kubernetes.md.
@@ -164,109 +278,7 @@ spec:
     matchLabels:
       app: {{ .name }}
   template:
-    metadata:
-      {{- include "blumfeld.podMetadata" (dict "root" .root "app" .name) | nindent 6 }}
-    spec:
-      # Gives a node time to hand over its leaderships before it stops.
-      terminationGracePeriodSeconds: 60
-      {{- include "blumfeld.pod" .root | nindent 6 }}
-      {{- range $key, $value := pick .pool "nodeSelector" "tolerations" "topologySpreadConstraints" "affinity" "priorityClassName" }}
-      {{- if $value }}
-      {{- dict $key $value | toYaml | nindent 6 }}
-      {{- end }}
-      {{- end }}
-      {{- if not .pool.affinity }}
-      # Two nodes on one machine would fail together.
-      affinity:
-        podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
-                topologyKey: kubernetes.io/hostname
-                labelSelector:
-                  matchLabels:
-                    app: {{ .name }}
-      {{- end }}
-      containers:
-        - name: blumfeld
-          {{- include "blumfeld.container" .root | nindent 10 }}
-          command:
-            - sh
-            - -ec
-            - |
-              {{- include "blumfeld.nodeScript" . | trim | nindent 14 }}
-          env:
-            - name: POD
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.name
-            {{- include "blumfeld.namespaceVariable" . | nindent 12 }}
-            - name: KAFKA_NODE_ID
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
-            - name: KAFKA_BLUMFELD_MACHINE
-              valueFrom:
-                fieldRef:
-                  fieldPath: spec.nodeName
-            {{- if and .hasBrokers $values.external.enabled }}
-            - name: EXTERNAL_HOST
-              {{- if $values.external.host }}
-              value: {{ quote $values.external.host }}
-              {{- else }}
-              valueFrom:
-                fieldRef:
-                  fieldPath: status.hostIP
-              {{- end }}
-            {{- end }}
-            {{- include "blumfeld.settings" . | trim | nindent 12 }}
-            {{- with $values.extraEnv }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
-          {{- with $values.extraEnvFrom }}
-          envFrom:
-            {{- toYaml . | nindent 12 }}
-          {{- end }}
-          ports:
-            {{- if .hasBrokers }}
-            - name: kafka
-              containerPort: 9092
-            {{- end }}
-            {{- if $hasControllers }}
-            - name: controller
-              containerPort: 9093
-            {{- end }}
-            {{- if $values.metrics.enabled }}
-            - name: metrics
-              containerPort: 9404
-            {{- end }}
-          # There is no liveness probe: a node that cannot continue exits by itself, and restarting nodes that are
-          # waiting for a majority would only keep them from forming one.
-          readinessProbe:
-            # Passes while the node's replicas are in sync. Updates and the disruption budget wait for that.
-            exec:
-              command: [blumfeld-health]
-            periodSeconds: 5
-            timeoutSeconds: 5
-            failureThreshold: 2
-          resources:
-            {{- ternary (include "blumfeld.brokerResources" .root) (toYaml .pool.resources) .hasBrokers | nindent 12 }}
-          volumeMounts:
-            - name: data
-              mountPath: /var/lib/blumfeld
-            {{- with include "blumfeld.secretMounts" .root | trim }}
-            {{- nindent 12 . }}
-            {{- end }}
-            {{- if include "blumfeld.externalSecret" . }}
-            - {name: external-tls, mountPath: /run/blumfeld/external-tls, readOnly: true}
-            {{- end }}
-            {{- with $values.extraVolumeMounts }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
-      {{- with concat (include "blumfeld.secretVolumes" . | fromYamlArray) ($values.extraVolumes | default list) }}
-      volumes:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+    {{- $pod | nindent 4 }}
   # No upgrade can change a claim template, so it has no labels.
   volumeClaimTemplates:
     - metadata:

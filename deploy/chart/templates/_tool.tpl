@@ -1,12 +1,13 @@
 {{/* A Deployment and its service. Arguments: root, tool, port, count, resources, script, env, and needsKey. */}}
 {{- define "blumfeld.tool" -}}
 {{- $name := printf "%s-%s" (include "blumfeld.name" .root) .tool -}}
+{{- $identity := dict "root" .root "app" $name "component" .tool -}}
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
   labels:
-    app: {{ $name }}
+    {{- include "blumfeld.labels" $identity | nindent 4 }}
 spec:
   selector:
     app: {{ $name }}
@@ -19,7 +20,7 @@ kind: Deployment
 metadata:
   name: {{ $name }}
   labels:
-    app: {{ $name }}
+    {{- include "blumfeld.labels" $identity | nindent 4 }}
 spec:
   replicas: {{ int .count }}
   selector:
@@ -27,7 +28,7 @@ spec:
       app: {{ $name }}
   template:
     metadata:
-      {{- include "blumfeld.podMetadata" (dict "root" .root "app" $name) | nindent 6 }}
+      {{- include "blumfeld.podMetadata" $identity | nindent 6 }}
     spec:
       {{- include "blumfeld.pod" .root | nindent 6 }}
       {{- include "blumfeld.placement" .root.Values.brokers | trim | nindent 6 }}

@@ -8,7 +8,7 @@ kind: Service
 metadata:
   name: {{ $pod }}-external
   labels:
-    app: {{ include "blumfeld.name" $ }}-external
+    {{- include "blumfeld.labels" (dict "root" $ "app" (printf "%s-external" (include "blumfeld.name" $)) "component" "broker") | nindent 4 }}
   {{- with $external.annotations }}
   annotations:
     {{- toYaml . | replace "$(POD)" $pod | nindent 4 }}

@@ -1,3 +1,36 @@
+{{/* Arguments: root, step, wanted, settings, and unchanged. */}}
+{{- define "blumfeld.jobPod" -}}
+{{- $root := .root -}}
+metadata:
+  {{- include "blumfeld.podMetadata" (dict "root" $root "app" (printf "%s-%s" .wanted.name .step) "component" .step "annotations" $root.Values.jobs.podAnnotations) | nindent 2 }}
+spec:
+  restartPolicy: Never
+  {{- include "blumfeld.pod" $root | nindent 2 }}
+  {{- include "blumfeld.placement" $root.Values.brokers | trim | nindent 2 }}
+  containers:
+    - name: {{ .step }}
+      {{- include "blumfeld.container" $root | nindent 6 }}
+      command:
+        - sh
+        - -ec
+        - |
+          {{- include "blumfeld.adminScript" $root | nindent 10 }}
+          exec python -P -m blumfeld.node.container.chart_jobs {{ .step }} /dev/shm/admin.properties
+      env:
+        {{- include "blumfeld.namespaceVariable" $root | nindent 8 }}
+        - name: WANTED
+          value: {{ toJson .wanted | replace "$" "$$" | quote }}
+        - name: SETTINGS
+          value: {{ toJson .settings | replace "$" "$$" | quote }}
+        - name: ALLOW_OUTAGE
+          value: {{ $root.Values.jobs.allowOutage | default false | quote }}
+        - name: UNCHANGED
+          value: {{ join " " .unchanged | quote }}
+      resources: {{ toJson $root.Values.jobs.resources }}
+      volumeMounts: {{ include "blumfeld.secretMounts" $root | fromYamlArray | toJson }}
+  volumes: {{ include "blumfeld.secretVolumes" (dict "root" $root "isClient" true "isOptional" (eq .step "check")) | fromYamlArray | toJson }}
+{{- end }}
+
 {{- $name := include "blumfeld.name" . -}}
 {{- $controllers := list -}}
 {{- range until (int .Values.controllers.count) -}}
@@ -12,47 +45,44 @@
 {{- $settings := dict -}}
 {{- range $key, $value := .Values.settings }}{{ $_ := set $settings $key (include "blumfeld.text" $value) }}{{ end -}}
 {{- $wanted := dict "name" $name "pods" (int .Values.brokers.count) "brokers_per_pod" (int (include "blumfeld.brokersPerPod" .)) "controllers" $controllers "topics" $topics -}}
-{{- range $step, $hooks := dict "check" "pre-upgrade,pre-rollback" "finish" "post-install,post-upgrade,post-rollback" }}
+{{- $unchanged := list -}}
+{{- if include "blumfeld.isUnchanged" (dict "root" . "name" $name "pool" .Values.brokers "hasBrokers" true) -}}
+  {{- $unchanged = ternary (list "brokers") (list "brokers" "controllers") .Values.controllers.dedicated -}}
+{{- end -}}
+{{- if and .Values.controllers.dedicated (include "blumfeld.isUnchanged" (dict "root" . "name" (printf "%s-controller" $name) "pool" .Values.controllers "hasBrokers" false)) -}}
+  {{- $unchanged = append $unchanged "controllers" -}}
+{{- end -}}
+{{- /* Helm stores the jobs for a later rollback to this revision, which may restart the pods that this upgrade does not. */ -}}
+{{- $jobs := list -}}
+{{- range $step, $phase := dict "check" "pre" "finish" "post" -}}
+  {{- $upgrade := printf "%s%s-upgrade" (ternary "post-install," "" (eq $phase "post")) $phase -}}
+  {{- $rollback := printf "%s-rollback" $phase -}}
+  {{- if $unchanged -}}
+    {{- $jobs = append $jobs (dict "step" $step "name" $step "hooks" $upgrade "unchanged" $unchanged) -}}
+    {{- $jobs = append $jobs (dict "step" $step "name" (printf "%s-rollback" $step) "hooks" $rollback "unchanged" list) -}}
+  {{- else -}}
+    {{- $jobs = append $jobs (dict "step" $step "name" $step "hooks" (printf "%s,%s" $upgrade $rollback) "unchanged" list) -}}
+  {{- end -}}
+{{- end -}}
+{{- range $jobs }}
+{{- $pod := include "blumfeld.jobPod" (dict "root" $ "step" .step "wanted" $wanted "settings" $settings "unchanged" .unchanged) }}
+{{- /* Helm and Argo CD know the cluster's kinds, and replace a job. `kubectl apply` cannot, so there a changed job needs a new name. */}}
+{{- $suffix := ternary "" (printf "-%s" (include "blumfeld.checksum" $pod | trunc 8)) ($.Capabilities.APIVersions.Has "batch/v1/Job") }}
 ---
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ $name }}-{{ $step }}
+  name: {{ $name }}-{{ .name }}{{ $suffix }}
   labels:
-    app: {{ $name }}-{{ $step }}
+    {{- include "blumfeld.labels" (dict "root" $ "app" (printf "%s-%s" $name .step) "component" .step) | nindent 4 }}
   annotations:
-    helm.sh/hook: {{ $hooks }}
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-    helm.sh/hook-output-log-policy: hook-failed
+    {{- $own := dict "helm.sh/hook" .hooks "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" "helm.sh/hook-output-log-policy" "hook-failed" }}
+    {{- mergeOverwrite $own ($.Values.jobs.annotations | default dict) | toYaml | nindent 4 }}
 spec:
   # The program retries what may still succeed.
   backoffLimit: 0
   activeDeadlineSeconds: {{ int $.Values.jobs.timeoutSeconds }}
+  ttlSecondsAfterFinished: 3600
   template:
-    metadata:
-      {{- include "blumfeld.podMetadata" (dict "root" $ "app" (printf "%s-%s" $name $step)) | nindent 6 }}
-    spec:
-      restartPolicy: Never
-      {{- include "blumfeld.pod" $ | nindent 6 }}
-      {{- include "blumfeld.placement" $.Values.brokers | trim | nindent 6 }}
-      containers:
-        - name: {{ $step }}
-          {{- include "blumfeld.container" $ | nindent 10 }}
-          command:
-            - sh
-            - -ec
-            - |
-              {{- include "blumfeld.adminScript" $ | nindent 14 }}
-              exec python -P -m blumfeld.node.container.chart_jobs {{ $step }} /dev/shm/admin.properties
-          env:
-            {{- include "blumfeld.namespaceVariable" $ | nindent 12 }}
-            - name: WANTED
-              value: {{ toJson $wanted | replace "$" "$$" | quote }}
-            - name: SETTINGS
-              value: {{ toJson $settings | replace "$" "$$" | quote }}
-            - name: ALLOW_OUTAGE
-              value: {{ $.Values.jobs.allowOutage | default false | quote }}
-          resources: {{ toJson $.Values.jobs.resources }}
-          volumeMounts: {{ include "blumfeld.secretMounts" $ | fromYamlArray | toJson }}
-      volumes: {{ include "blumfeld.secretVolumes" (dict "root" $ "isClient" true "isOptional" (eq $step "check")) | fromYamlArray | toJson }}
+    {{- $pod | nindent 4 }}
 {{- end }}

@@ -5,7 +5,8 @@ kind: PodMonitor
 metadata:
   name: {{ $name }}
   labels:
-    {{- merge (dict "app" $name) (.Values.metrics.podMonitor.labels | default dict) | toYaml | nindent 4 }}
+    {{- $standard := include "blumfeld.labels" (dict "root" . "app" $name "component" "metrics") | fromYaml }}
+    {{- merge (dict "app" $name) (.Values.metrics.podMonitor.labels | default dict) $standard | toYaml | nindent 4 }}
 spec:
   selector:
     matchExpressions:

@@ -37,22 +37,42 @@ def test_voters_may_be_added_but_not_stopped():
     assert "restore controllers.dedicated" in "".join(objections(WANTED, {}, [], (900, 901, 902)))
 
 
-@pytest.mark.parametrize(("answer", "is_refused"), [(None, True), (socket.EAI_AGAIN, True), (socket.EAI_NONAME, False)])
-def test_a_cluster_that_is_down_may_be_upgraded_only_if_no_pod_is_removed(monkeypatch, answer, is_refused):
+def check_without_response(wanted, **settings):
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        target = Target(bootstrap_servers=f"127.0.0.1:{closed.getsockname()[1]}", timeout_ms=50, settings=settings)
+        return asyncio.run(check(target, wanted, "events"))
+
+
+@pytest.mark.parametrize("answer", [None, socket.EAI_AGAIN, socket.EAI_NONAME])
+@pytest.mark.parametrize(("name", "allows_outage"), [("log.events.svc", False), ("log-3.log.events.svc", True)])
+def test_an_unchecked_upgrade_is_refused_unless_dns_rules_out_the_pods(monkeypatch, name, allows_outage, answer):
     real = socket.getaddrinfo
 
     def resolve(host, *arguments, **options):
-        if host != "log-3.log.events.svc":
+        if not host.endswith(".svc"):
             return real(host, *arguments, **options)
-        if answer is not None:
-            raise socket.gaierror(answer, "")
+        if error := answer if host == name else socket.EAI_NONAME:
+            raise socket.gaierror(error, "")
         return []
 
     monkeypatch.setattr(socket, "getaddrinfo", resolve)
-    with socket.socket() as closed:
-        closed.bind(("127.0.0.1", 0))
-        target = Target(bootstrap_servers=f"127.0.0.1:{closed.getsockname()[1]}", timeout_ms=50, settings={})
-        assert bool(asyncio.run(check(target, WANTED, "events"))) == is_refused
+    assert bool(check_without_response(replace(WANTED, allows_outage=allows_outage))) == (answer != socket.EAI_NONAME)
+
+
+@pytest.mark.parametrize(
+    ("changes", "passes"),
+    [
+        ({}, False),
+        ({"allows_outage": True}, True),
+        ({"unchanged": ["brokers", "controllers"]}, True),
+        ({"unchanged": ["controllers"]}, False),
+        ({"unchanged": ["brokers", "controllers"], "settings": {"num.partitions": "0"}}, False),
+    ],
+)
+def test_a_cluster_that_does_not_respond_is_restarted_only_on_request(monkeypatch, changes, passes):
+    monkeypatch.setattr(chart_jobs, "_has_address", lambda host: host == "log.events.svc")
+    assert (not check_without_response(replace(WANTED, **changes))) == passes
 
 
 def restart(restarted, **fields):
@@ -98,8 +118,5 @@ def test_every_invalid_setting_is_named():
 def test_a_missing_secret_stops_an_upgrade_but_no_installation(monkeypatch, tmp_path, is_installed, allows_outage):
     monkeypatch.setattr(chart_jobs, "_has_address", lambda host: is_installed and host == "log.events.svc")
     settings = {"security.protocol": "SSL", "ssl.ca.location": str(tmp_path / "missing")}
-    with socket.socket() as closed:
-        closed.bind(("127.0.0.1", 0))
-        target = Target(bootstrap_servers=f"127.0.0.1:{closed.getsockname()[1]}", timeout_ms=50, settings=settings)
-        problems = asyncio.run(check(target, replace(WANTED, allows_outage=allows_outage), "events"))
+    problems = check_without_response(replace(WANTED, allows_outage=allows_outage), **settings)
     assert bool(problems) == (is_installed and not allows_outage)

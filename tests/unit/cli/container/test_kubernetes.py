@@ -77,7 +77,7 @@ def test_the_disruption_budget_keeps_a_majority_and_min_insync_replicas() -> Non
 
 
 def test_all_selectors_match_the_pods() -> None:
-    labels = POD["metadata"]["labels"]
+    labels = {"app": POD["metadata"]["labels"]["app"]}
     assert DOCUMENTS["Service"]["spec"]["selector"] == labels
     assert DOCUMENTS["PodDisruptionBudget"]["spec"]["selector"]["matchLabels"] == labels
     assert STATEFUL_SET["spec"]["selector"]["matchLabels"] == labels
