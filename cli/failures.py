@@ -2,7 +2,7 @@
 
 Exit codes: 0 success, 1 the cluster is unreachable or the operation failed, 2 usage error, 3 not found or already
 exists, 4 not authorized, 10 the cluster is unhealthy, 11 records were lost, 12 another guarantee was broken, 13 a
-test is undecided, 130 interrupted.
+test or a check is undecided, 130 interrupted.
 """
 
 import os

@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Final
 
-from cli.failures import CommandFailed, describe_os_error, exit_code_of, format_error
+from cli.failures import EXIT_UNDECIDED, CommandFailed, describe_os_error, exit_code_of, format_error
 from cli.options import Target
 from cli.output import count, format_size, table
 from cli.terminal import echo
@@ -17,7 +17,7 @@ from tools.backup.calls import BackupAdmin, NoBackupApis
 from tools.backup.manifest import BackupError
 from tools.backup.restore import some_of
 from tools.mirror import switch as switching
-from tools.mirror.errors import MirrorError, SourceError, at_source
+from tools.mirror.errors import MirrorError, SourceError, UncheckedError, at_source
 from tools.mirror.follower import Mirror, read_bounds
 from tools.mirror.options import MirrorOptions
 from tools.replay.last_run import describe_lost_runs
@@ -144,6 +144,8 @@ async def _destination(target: Target) -> AsyncIterator[BackupAdmin]:
                 "the destination is Apache Kafka or an old Blumfeld -> name the source with --from, and a current "
                 "Blumfeld with -b"
             ) from None
+        except UncheckedError as error:
+            raise CommandFailed(str(error), EXIT_UNDECIDED) from None
         except (MirrorError, BackupError) as error:
             raise CommandFailed(str(error)) from None
 

@@ -86,8 +86,18 @@ def list_deleted(directories: tuple[Path, ...], target: Target) -> None:
 @click.argument("directories", type=DIRECTORY, nargs=-1, metavar="[DATA]...")
 @click.option("--to", "new_topic", metavar="NAME", help="The new topic.  [default: TOPIC-restored]")
 @click.option("--id", "topic_id", default="", metavar="ID", help="The id from salvage list, if the name was reused.")
+@click.option(
+    "--skip-down-brokers", is_flag=True, help="Restore without the erasures that only a broker that is down knows of."
+)
 @target_options
-def undo(topic: str, directories: tuple[Path, ...], new_topic: str | None, topic_id: str, target: Target) -> None:
+def undo(
+    topic: str,
+    directories: tuple[Path, ...],
+    new_topic: str | None,
+    topic_id: str,
+    target: Target,
+    skip_down_brokers: bool = False,
+) -> None:
     """Write the committed records of TOPIC that salvage list shows into a new topic.
 
     The records keep their partitions, offsets, keys, headers and timestamps, and the new topic has no retention. Run
@@ -95,6 +105,7 @@ def undo(topic: str, directories: tuple[Path, ...], new_topic: str | None, topic
 
     The command first prints its plan: the deleted offsets of each partition, the copy that has them, and the space
     needed. It fails unless the result equals the plan, and writes nothing that would displace set-aside segments.
+    If a broker is down and its directory is not named, it writes nothing and exits with 13.
 
     \b
       blumfeld salvage undo orders
@@ -104,7 +115,8 @@ def undo(topic: str, directories: tuple[Path, ...], new_topic: str | None, topic
     from cli.salvage import undo
 
     with _reporting_errors():
-        run(undo.restore_deleted(target, directories, topic, topic_id, new_topic or f"{topic}-restored"))
+        name = new_topic or f"{topic}-restored"
+        run(undo.restore_deleted(target, directories, topic, topic_id, name, skip_down_brokers=skip_down_brokers))
 
 
 @salvage.command()

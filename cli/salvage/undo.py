@@ -8,7 +8,7 @@ from typing import Final
 from broker.log.deletion import erasures
 from broker.log.deletion.deleted_segments import DeletedSegment
 from broker.log.deletion.notes import Note
-from cli.failures import CommandFailed, format_error
+from cli.failures import EXIT_UNDECIDED, CommandFailed, format_error
 from cli.options import Target
 from cli.output import format_size, join_ids, table
 from cli.salvage.sending import run_steps, send_committed
@@ -111,7 +111,13 @@ def _broker_of(directory: Path, cluster_id: str | None) -> int | None:
 
 
 async def restore_deleted(
-    target: Target, directories: Sequence[Path], topic: str, topic_id: str, new_topic: str
+    target: Target,
+    directories: Sequence[Path],
+    topic: str,
+    topic_id: str,
+    new_topic: str,
+    *,
+    skip_down_brokers: bool = False,
 ) -> None:
     """Raises CommandFailed unless the new topic equals the plan."""
     async with BackupAdmin(target.config()) as admin:
@@ -119,6 +125,7 @@ async def restore_deleted(
         directories = _named_directories(directories) if directories else await _local_directories(admin)
         plan = await _make_plan(admin, directories, topic, topic_id)
         echo(plan.render())
+        _check_erasures(plan, skip_down_brokers)
         created = await _ensure_topic(admin, plan, new_topic)
         admin.cluster.track([new_topic])
         records, unchecked_bytes, incomplete = 0, 0, []
@@ -136,6 +143,16 @@ async def restore_deleted(
             f"{len(incomplete):,} of {count(len(plan.logs), 'partition')} could not be restored completely: "
             f"{join_ids(incomplete)}{'' if plan.has_all_brokers else advice}"
         )
+
+
+def _check_erasures(plan: Plan, skip_down_brokers: bool) -> None:
+    """A leader that dies right after an erasure is the only broker that knows of it."""
+    for node_id in plan.unread_down_brokers:
+        risk = f"broker {node_id} is down, so records that were erased in its last seconds may be restored"
+        if not skip_down_brokers:
+            advice = "start it, or name its directory too. To accept the risk, add --skip-down-brokers"
+            raise CommandFailed(f"nothing was written: {risk} -> {advice}", EXIT_UNDECIDED)
+        echo(f"warning: {risk} -> repeat such an erasure in the new topic")
 
 
 async def _make_plan(admin: BackupAdmin, directories: Sequence[Path], topic: str, id_prefix: str) -> Plan:
@@ -164,14 +181,10 @@ async def _make_plan(admin: BackupAdmin, directories: Sequence[Path], topic: str
     await run_steps(topic, (step for log in logs for step in log.plan()))
     cluster = await admin.describe_cluster()
     read = {_broker_of(each, cluster.cluster_id) for each in directories}
-    for node_id in sorted({each.node_id for each in cluster.fenced} - read):
-        echo(
-            f"warning: broker {node_id} is down, so records that were erased in its last seconds may be restored -> "
-            "name its directory too, or repeat such an erasure in the new topic"
-        )
+    down = sorted({each.node_id for each in cluster.fenced} - read)
     has_all_brokers = all(each.node_id in read for each in (*cluster.brokers, *cluster.fenced))
     is_living = not isinstance(living, KafkaError) and living.topic_id == topic_id
-    return Plan(logs, is_living, has_all_brokers, bool(notes), replication_factor)
+    return Plan(logs, is_living, has_all_brokers, bool(notes), replication_factor, down)
 
 
 def _logs_of(found: Sequence[DeletedLog], topic: str, topic_id: str) -> list[DeletedLog]:

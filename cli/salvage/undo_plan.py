@@ -24,6 +24,8 @@ class Plan(NamedTuple):
     has_notes: bool
     #: That of the old topic, or 0 if it is unknown.
     replication_factor: int
+    #: The brokers that are down and whose directories were not read.
+    unread_down_brokers: Sequence[int] = ()
 
     @property
     def is_complete(self) -> bool:

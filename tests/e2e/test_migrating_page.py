@@ -18,7 +18,6 @@ from tests.e2e.harness import blumfeld, wait_for
 from tests.e2e.mirroring import batches, following
 from tests.e2e.test_backup import write
 from tests.e2e.test_mirror import command, commands_of, copy, side, with_mirror
-from tests.known_faults import KNOWN_FAULT, known_fault
 from tools.mirror import id_search
 from tools.mirror import switch as switching
 from tools.mirror.follower import Mirror
@@ -163,11 +162,22 @@ def test_a_clash_stops_the_switch_however_long_the_search_takes_until_its_record
     pair.run(f"{commands_of('The steps')[-1]} --topic buried")
 
 
-@known_fault
 def test_a_clash_in_a_value_of_eight_bytes_stops_the_switch(pair):
     assert register(pair.old, "orders", "cents") == register(pair.new, "weather", "celsius")
     bury(pair.old, "buried", b"\0\0\0\0\1\x80\x80\1")
-    assert command(pair.old, pair.new, "--switch", "--topic", "buried").exit_code == 1, KNOWN_FAULT
+    assert command(pair.old, pair.new, "--switch", "--topic", "buried").exit_code == 1
+
+
+def test_eight_bytes_that_their_schema_cannot_rule_out_leave_the_switch_undecided(pair):
+    assert register(pair.old, "shared", "id") == register(pair.new, "shared", "id")
+    order = json.dumps({"type": "record", "name": "Order", "fields": [{"name": "id", "type": "R"}]})
+    body = json.dumps({"schema": order, "references": [{"name": "R", "subject": "shared-value", "version": 1}]})
+    url = f"{registry_url(pair.old)}/subjects/orders-value/versions"
+    urlopen(Request(url, body.encode(), {"Content-Type": "application/json"})).close()
+    bury(pair.old, "buried", b"\0\0\0\0\2\x80\x80\1")
+    refused = command(pair.old, pair.new, "--switch", "--topic", "buried")
+    assert (refused.exit_code, "--skip-schemas" in refused.output) == (13, True)
+    assert command(pair.old, pair.new, "--switch", "--topic", "buried", "--skip-schemas").exit_code == 0
 
 
 def test_a_switch_searches_only_what_the_following_mirror_has_left(pair, searched_offsets):

@@ -7,12 +7,13 @@ succeed with the files of all brokers, unless the history has destroyed records 
 import asyncio
 import os
 import random
-from contextlib import suppress
+from functools import partial
 from itertools import count, product
 from types import SimpleNamespace
 
 import pytest
 
+from broker.maintenance.erasure_exchange import ErasureExchange
 from cli.failures import CommandFailed
 from cli.salvage import undo
 from client.admin.admin import ConfigChange, ConfigResource, ResourceType
@@ -176,26 +177,49 @@ def test_undo_succeeds_only_with_what_a_consumer_saw_and_costs_no_segment(tmp_pa
     lab.run(lambda _: History(lab, number, tmp_path).check())
 
 
-@known_fault
-def test_undo_restores_no_record_that_was_erased_just_before_its_leader_died(tmp_path, monkeypatch, capsys):
+def erase_and_kill_the_leader(tmp_path, monkeypatch, delay_s, check):
+    """Call `check` with the lab, the command, the live brokers' directories and the dead leader's."""
     lab = TieredCluster()
     monkeypatch.setattr(undo, "BackupAdmin", lambda _: lab.client(BackupAdmin))
+    monkeypatch.setattr(ErasureExchange, "read_others", lambda _: asyncio.Event().wait())
 
     async def story(_):
         await lab.create(remote_storage_enable=False, min_insync_replicas=1, segment_bytes=2**20)
         await lab.write(range(10))
         await lab.delete_before(5)
+        if delay_s:
+            await asyncio.sleep(delay_s)
         lab.kill(leader := lab.state().leader)
         await lab.until(lambda: lab.state().leader not in (leader, -1))
         await lab.admin.delete_topics(["t"])
         await asyncio.sleep(3)
         History(lab, 0, tmp_path).export()
-        directories = [tmp_path / str(node) for node in NODES if node != leader]
-        with suppress(CommandFailed):
-            await undo.restore_deleted(SimpleNamespace(config=dict, timeout_ms=5000), directories, "t", "", "new")
-        assert "may be restored -> name its directory too" in capsys.readouterr().out
-        restored = await lab.read(TopicPartition("new", 0))
-        assert restored[-5:] == values(range(5, 10))
-        assert len(restored) == 5, KNOWN_FAULT
+        restore = partial(undo.restore_deleted, SimpleNamespace(config=dict, timeout_ms=5000))
+        await check(lab, restore, [tmp_path / str(node) for node in NODES if node != leader], tmp_path / str(leader))
 
     lab.run(story)
+
+
+def test_undo_restores_no_record_that_was_erased_just_before_its_leader_died(tmp_path, monkeypatch, capsys):
+    async def check(lab, restore, live, dead):
+        with pytest.raises(CommandFailed, match="--skip-down-brokers") as refusal:
+            await restore(live, "t", "", "new")
+        assert (refusal.value.exit_code, lab.image.topic("new")) == (13, None)
+
+        await restore([*live, dead], "t", "", "new")
+        assert await lab.read(TopicPartition("new", 0)) == values(range(5, 10))
+
+        await restore(live, "t", "", "risky", skip_down_brokers=True)
+        assert "may be restored -> repeat such an erasure" in capsys.readouterr().out
+        assert await lab.read(TopicPartition("risky", 0)) == values(range(10))
+
+    erase_and_kill_the_leader(tmp_path, monkeypatch, 0.5, check)
+
+
+@known_fault
+def test_an_erasure_is_stored_before_it_is_acknowledged(tmp_path, monkeypatch):
+    async def check(lab, restore, live, dead):
+        await restore([*live, dead], "t", "", "new")
+        assert await lab.read(TopicPartition("new", 0)) == values(range(5, 10)), KNOWN_FAULT
+
+    erase_and_kill_the_leader(tmp_path, monkeypatch, 0, check)

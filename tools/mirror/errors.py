@@ -10,6 +10,10 @@ class MirrorError(Exception):
     """A mirror or its switch is refused. The message gives the cause and a fix."""
 
 
+class UncheckedError(MirrorError):
+    """A switch is refused because a check is impossible. The message names the option that skips the check."""
+
+
 class SourceError(KafkaError):
     """A failure of the source. Any other KafkaError of a mirror is a failure of the destination."""
 

@@ -4,8 +4,12 @@ import json
 import re
 from collections.abc import Callable, Collection
 from contextlib import suppress
+from functools import cached_property
 from typing import Final, NamedTuple
 
+from client.schemas.records.codec import Codec
+from client.schemas.records.codec_factory import codec_of
+from client.schemas.registry import SchemaText
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid, format_uuid
 from cluster.metadata.image import MetadataImage
@@ -29,6 +33,33 @@ class _Version(NamedTuple):
     #: The subject with its context and the number of this version, and of those that it imports.
     place: tuple[str, int]
     imports: tuple[tuple[str, int], ...]
+    schema: SchemaText
+
+
+class DifferingId:
+    """A schema of the source whose id means something else at the destination."""
+
+    def __init__(self, description: str, schema: SchemaText) -> None:
+        self.description = description
+        self._schema = schema
+
+    def fits(self, payload: bytes) -> bool | None:
+        """Return whether `payload` is a value of the schema, or None if the schema cannot be used here."""
+        if self._codec is None:
+            return None
+        try:
+            self._codec.decode_json(payload)
+        except ValueError:
+            return False
+        return True
+
+    @cached_property
+    def _codec(self) -> Codec | None:
+        try:
+            return codec_of(self._schema, {})
+        except (ValueError, ImportError):
+            # The schema has references, or the library for its format is not installed.
+            return None
 
 
 class _Registry:
@@ -58,7 +89,8 @@ def _parse(value: bytes) -> _Version:
     references = fields.get("references") or []
     imports = tuple(("".join(_split(each["subject"], context)), int(each["version"])) for each in references)
     content = (fields.get("schemaType") or "AVRO", text, references)
-    return _Version(f"{context}{fields['id']}", subject, content, (context + subject, int(fields["version"])), imports)
+    place, schema = (context + subject, int(fields["version"])), SchemaText(str(content[0]), str(fields["schema"]))
+    return _Version(f"{context}{fields['id']}", subject, content, place, imports, schema)
 
 
 def _split(subject: str, usual_context: str = "") -> tuple[str, str]:
@@ -93,8 +125,8 @@ class SchemaIds:
         self._theirs, self._ours = _Registry(source), _Registry(destination)
         self._note = note
         self._used_ids = UsedIds(source)
-        #: The ids that differed in the last call of `find_problems`, each with its description.
-        self.differing: dict[str, str] = {}
+        #: The ids that differed in the last call of `find_problems`.
+        self.differing: dict[str, DifferingId] = {}
 
     async def find_problems(
         self, source: MetadataImage, destination: MetadataImage, topics: Collection[str]
@@ -129,7 +161,8 @@ class SchemaIds:
             if topic in topics or not topic:
                 users.add(topic)
             meaning = "another schema" if each.id in known else "unknown"
-            self.differing[each.id] = name = f"id {each.id} of {each.subject} is {meaning}"
+            name = f"id {each.id} of {each.subject} is {meaning}"
+            self.differing[each.id] = DifferingId(name, each.schema)
             if users:
                 names.add(name)
                 affected |= users

@@ -23,7 +23,7 @@ from tools.backup.replay_copy import LedgerReader, describe_uneven_replays
 from tools.backup.restore import PRODUCER_ID_MARGIN, raise_first, redelivery_notes, some_of
 from tools.backup.survey import PRODUCER_ID_MAX, LogSurvey
 from tools.mirror.checkpoints import read_checkpoints
-from tools.mirror.errors import MirrorError, at_source, describe_failure
+from tools.mirror.errors import MirrorError, UncheckedError, at_source, describe_failure
 from tools.mirror.follower import Mirror
 from tools.mirror.ledger import Item, Kind, Ledger, Written
 from tools.mirror.live_keys import uncompared_below
@@ -52,6 +52,8 @@ async def switch(mirror: Mirror) -> SwitchResult:
     """Raises MirrorError, BackupError and KafkaError."""
     try:
         ends, producers, groups = await _complete_copy(mirror)
+    except UncheckedError as error:
+        raise UncheckedError(f"{_NOT_SWITCHED}: {error}") from None
     except (MirrorError, KafkaError) as error:
         reason = describe_failure(error) if isinstance(error, KafkaError) else error
         raise MirrorError(f"{_NOT_SWITCHED}: {reason}") from None
@@ -293,7 +295,7 @@ async def _finish_id_search(mirror: Mirror) -> None:
     """Call this right after `_catch_up`, which leaves every partition located at its end."""
     while True:
         if problem := await mirror.search_schema_ids():
-            raise MirrorError(problem)
+            raise (UncheckedError if mirror.id_search.is_undecided else MirrorError)(problem)
         if not mirror.id_search.remaining:
             return
 

@@ -1,6 +1,6 @@
 """Finds the schema ids in a topic's records. A dead-letter topic has the ids of other topics, and no subject."""
 
-from typing import Final
+from typing import Final, NamedTuple
 
 from client.offsets import EARLIEST, LATEST
 from client.schemas.records.wire import split_id
@@ -16,6 +16,12 @@ _SAMPLE_BYTES: Final = 64 * 1024
 _LAST_OFFSETS: Final = 100
 #: A 64-bit number from 2^24 on begins like a schema id. Among many numbers, one would match by chance.
 _LONG_BYTES: Final = 8
+
+
+class IdUse(NamedTuple):
+    id: str
+    #: The bytes after the id if the key or value may also be a 64-bit number, and otherwise None.
+    doubtful_payload: bytes | None
 
 
 class UsedIds:
@@ -40,13 +46,16 @@ class UsedIds:
         return {each for position, header in iterate_batches(batches) for each in ids_in(batches, header, position)}
 
 
-def ids_in(batches: Buffer, header: BatchHeader, position: int, *, skips_longs: bool = False) -> set[str]:
+def ids_in(batches: Buffer, header: BatchHeader, position: int) -> set[str]:
+    return {each.id for each in uses_in(batches, header, position)}
+
+
+def uses_in(batches: Buffer, header: BatchHeader, position: int) -> set[IdUse]:
     if header.is_control or not header.record_count:
         return set()
     return {
-        str(parts[0])
+        IdUse(str(parts[0]), parts[1] if len(data) == _LONG_BYTES > len(parts[1]) else None)
         for record in decode_records(batches, header, position)
         for field, data in (("key", record.key), ("value", record.value))
-        if data is not None and not (skips_longs and len(data) == _LONG_BYTES and data[0] == 0)
-        if (parts := split_id(data, field, record.headers))
+        if data is not None and (parts := split_id(data, field, record.headers))
     }
