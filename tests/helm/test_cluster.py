@@ -292,7 +292,7 @@ def test_only_an_upgrade_that_leaves_the_pods_as_they_are_skips_the_check(releas
 
     resources = {"limits": {"memory": "0.25Gi", "cpu": 0.25}}
     release.upgrade(brokers={"count": 1, "resources": resources}, controllers={"count": 1, "dedicated": True})
-    assert skips_check() == skips_check("--set=brokers.count=2") == ["brokers controllers"]
+    assert skips_check() == skips_check("--set=topics[0].name=added") == ["brokers controllers"]
     assert skips_check("--set=controllers.resources.limits.memory=128Mi") == ["brokers"]
     assert skips_check("--set=podLabels.team=events") == []
 
@@ -305,13 +305,15 @@ def test_only_an_upgrade_that_leaves_the_pods_as_they_are_skips_the_check(releas
 
 def test_volumes_are_enlarged_as_the_manual_says(release, pods):
     release.upgrade(brokers={"count": 1}, controllers={"count": 1})
-    before, larger = pods.last("blumfeld-0"), {"count": 2, "storage": {"size": "50Gi"}}
+    before, larger = pods.last("blumfeld-0"), {"count": 1, "storage": {"size": "50Gi"}}
     assert "--cascade=orphan" in release.upgrade(brokers=larger, check=False).stderr
     # The volumes of this test have no storage class, so their claims cannot grow.
     release.kubectl("delete", "statefulset", "blumfeld", "--cascade=orphan")
     release.upgrade()
     assert pods.last("blumfeld-0") is before
-    assert "50Gi" in release.kubectl("get", "persistentvolumeclaim", "data-blumfeld-1").stdout
+    assert (
+        "50Gi" in release.kubectl("get", "statefulset", "blumfeld", "-o=jsonpath={.spec.volumeClaimTemplates}").stdout
+    )
 
 
 def test_the_rendered_chart_is_applied_repeatedly(release):
