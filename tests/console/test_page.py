@@ -3,7 +3,6 @@
 import json
 import os
 import re
-import shutil
 import socket
 import time
 from pathlib import Path
@@ -13,49 +12,11 @@ import pytest
 from blumfeld import Avro, SchemaRegistry, SchemaText
 from blumfeld.sync import Producer, ShareConsumer
 from cluster.errors import KafkaError
+from tests.console.pages import button, choose, expect, stat
 from tests.e2e.consoles import cluster_with_console, standalone_console
 from tests.e2e.harness import blumfeld, wait_for
 
-playwright = pytest.importorskip("playwright.sync_api", reason="run: make console")
-expect = playwright.expect
-expect.set_options(timeout=30_000)
-
 MARKUP = "<img src=x onerror=alert(1)>"
-
-
-@pytest.fixture(scope="module")
-def lab(tmp_path_factory):
-    with cluster_with_console(tmp_path_factory.mktemp("lab")) as found:
-        yield found
-
-
-@pytest.fixture(scope="module")
-def browser():
-    chromium = shutil.which(os.environ.get("CHROMIUM", "chromium"))
-    assert chromium, "install Chromium, or set CHROMIUM to its path"
-    with playwright.sync_playwright() as driver:
-        yield driver.chromium.launch(executable_path=chromium, args=["--disable-gpu", "--disable-quic"])
-
-
-@pytest.fixture
-def page(browser):
-    """A page that fails the test if it has a script error, or loads anything from elsewhere."""
-    problems = []
-    page = browser.new_page(viewport={"width": 1360, "height": 940}, device_scale_factor=1.5)
-    page.on("pageerror", lambda error: problems.append(error))
-    page.on("console", lambda message: "Content Security Policy" in message.text and problems.append(message.text))
-    page.on("request", lambda request: request.url.startswith("http://127.0.0.1:") or problems.append(request.url))
-    yield page
-    page.close()
-    assert not problems
-
-
-def button(page, name):
-    return page.get_by_role("button", name=name, exact=True)
-
-
-def stat(page, label):
-    return page.locator(".stat", has_text=label).locator("dd")
 
 
 def test_killing_a_leader_shows_the_new_leader_the_cause_the_stall_and_no_loss(lab, page):
@@ -230,7 +191,7 @@ def test_a_large_value_is_shown_copied_downloaded_and_exported_whole(lab, page):
 
     def download(label):
         with page.expect_download() as started:
-            button(page, label).click()
+            choose(page, "More", label) if label == "Export" else button(page, label).click()
         return Path(started.value.path()).read_bytes()
 
     assert download("Download value") == value.encode()
@@ -247,7 +208,7 @@ def test_topics_are_sorted_and_one_is_deleted_after_its_name_was_typed(lab, page
     button(page, "Partitions").click()
     expect(page.locator("tbody a")).to_have_text(["sorted-b", "sorted-a"])
     page.get_by_role("link", name="sorted-b").click()
-    button(page, "Delete topic").click()
+    choose(page, "Actions", "Delete topic")
     expect(page.get_by_role("dialog")).to_contain_text("blumfeld salvage undo")
     page.get_by_label("Type the name").fill("sorted-a")
     button(page, "Delete").click()
@@ -420,7 +381,7 @@ def test_records_have_decodings_columns_a_sample_and_links_to_their_schema(lab, 
     page.get_by_label("Keys as").select_option("long")
     expect(page.locator(".record code")).to_have_text(["299", str(2**53 + 299), "–"])
     with page.expect_download() as download:
-        button(page, "Export").click()
+        choose(page, "More", "Export")
     line = json.loads(Path(download.value.path()).read_text())
     assert (line["key"], line["value_schema"]["subject"]) == ("299", "counts-value")
 
@@ -460,14 +421,14 @@ def test_one_click_finds_an_early_record_and_all_matches_are_counted_exported_an
     page.get_by_label("Where").fill("@.value.status != 'paid'")
     # The buttons take these filters although Search was not pressed.
     page.get_by_label("Columns").fill("status")
-    button(page, "Count by").click()
+    choose(page, "More", "Count by")
     page.keyboard.type("status\n")
     expect(page.get_by_role("row", name=f"={MARKUP} 63 100.0 %")).to_be_visible()
     with page.expect_download() as download:
-        button(page, "Export CSV").click()
+        choose(page, "More", "Export CSV")
     rows = Path(download.value.path()).read_text().splitlines()
     assert (len(rows), rows[1].endswith(f'"order-0","\'={MARKUP}"')) == (64, True)
-    button(page, "Copy to").click()
+    choose(page, "More", "Copy to")
     page.keyboard.type("failed\n")
     button(page, "Copy now").click()
     expect(page.get_by_text("Done: sent 63 records")).to_be_visible()
@@ -499,7 +460,7 @@ def test_files_are_checked_and_loaded_and_an_id_is_followed_through_their_topics
     def check(topic, name, text):
         page.goto(f"{console.url}#/topics/{topic}")
         expect(page.get_by_role("heading", name=topic)).to_be_visible()
-        button(page, "Load file").click()
+        choose(page, "More", "Load file")
         page.get_by_label("File", exact=True).set_input_files({"name": name, "mimeType": "", "buffer": text.encode()})
         page.get_by_label("Key field").fill("id")
         button(page, "Check").click()
@@ -571,7 +532,11 @@ def test_dead_letters_are_grouped_and_sent_back_after_one_was_repaired(lab, page
 
     page.get_by_role("link", name="dead letters").click()
     expect(page.get_by_role("row", name="onerror=alert(#)> tasks 0 1")).to_be_visible()
-    page.get_by_label("Timeout after # ms").check()
+    page.get_by_label("Select all").check()
+    page.get_by_label("Timeout after # ms").uncheck()
+    expect(page.get_by_label("Select all")).not_to_be_checked()
+    page.get_by_label("Select all").check()
+    expect(page.get_by_label("Timeout after # ms")).to_be_checked()
     button(page, "Send 501 records back").click()
     button(page, "Send").click()
     expect(page.get_by_role("row", name="Timeout after # ms tasks 0 501")).to_be_visible()
@@ -608,7 +573,7 @@ def test_a_compacted_topic_is_a_table_with_histories_and_its_use_is_listed(lab, 
     page.get_by_role("row", name="users/0 2 5 3 2 hours").get_by_role("link", name="2", exact=True).click()
     expect(page.locator(".record").first).to_contain_text("0 @ 2")
 
-    button(page, "Empty topic").click()
+    choose(page, "Actions", "Empty topic")
     page.get_by_label("Type the name").fill("users")
     button(page, "Empty").click()
     expect(page.get_by_text("No records")).to_be_visible()
@@ -769,7 +734,7 @@ def test_one_console_switches_between_clusters_and_one_of_them_has_faults(lab, p
         expect(page.get_by_text("No faults")).to_be_visible()
         page.goto(f"{console.url}clusters/trial/#/topics/only-here")
         with page.expect_download() as download:
-            button(page, "Export").click()
+            choose(page, "More", "Export")
         assert download.value.suggested_filename == "trial-only-here.jsonl"
         page.locator("header").get_by_role("link", name="Schemas").click()
         expect(page.get_by_text("schema.registry.url")).to_be_visible()

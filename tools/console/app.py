@@ -106,6 +106,7 @@ ROUTES: Final[dict[tuple[str, str], Handler]] = {
     ("POST", "user/delete"): users.delete,
     ("GET", "quotas"): quotas.list_quotas,
     ("POST", "quota/set"): quotas.set_limits,
+    ("GET", "brokers"): brokers.list_brokers,
     ("GET", "broker/settings"): brokers.settings,
     ("POST", "broker/configure"): brokers.configure,
     ("GET", "faults"): faults.list_faults,
@@ -153,7 +154,7 @@ async def _serve(session: Session, handler: Handler, request: Request) -> Respon
     ) as error:
         return error_response(400, str(error))
     except KafkaError as error:
-        return error_response(_STATUSES[kind_of(error)], session.format_error(error))
+        return error_response(_STATUSES[kind_of(error)], session.format_error(error), code=error.code.name)
     except SchemaRegistryError as error:
         # The page takes 401 to be about its own token.
         return error_response(error.status if error.status in (403, 404, 409, 422) else 502, str(error))

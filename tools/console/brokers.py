@@ -1,13 +1,23 @@
-"""The API of the page of the brokers' settings."""
+"""The API of the page of the brokers: their state and their settings."""
 
+from dataclasses import asdict
 from typing import Any
 
 from client.admin.admin import AlterOperation, ConfigChange, ConfigResource, ResourceType
 from cluster.errors import KafkaError
+from tools.console.overview import UNKNOWN
 from tools.console.rights import needing
 from tools.console.session import Session
 from tools.http.arguments import INT32_MAX, Arguments, BadRequest
 from tools.reports.config_units import without_units
+
+
+async def list_brokers(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Return the brokers of the latest sample, as the cluster page has them."""
+    monitor = await session.current_monitor()
+    stale = {} if monitor.error is None else {"broker": UNKNOWN, "controller": None}
+    nodes = monitor.snapshot.nodes if monitor.snapshot else ()
+    return {"brokers": [asdict(node) | stale for node in nodes if node.broker is not None]}
 
 
 async def settings(session: Session, arguments: Arguments) -> dict[str, Any]:

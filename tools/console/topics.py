@@ -38,12 +38,15 @@ _ACTIVE_PARTITIONS_MAX: Final = 2000
 
 
 async def list_topics(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Return all topics from the latest sample, or only the one with `name`."""
     monitor = await session.current_monitor()
     snapshot = monitor.snapshot
     if snapshot is None and monitor.error is not None:
         raise monitor.error
     topics, tiered = [], snapshot.health.tiers.logs if snapshot else {}
     for name, group in groupby(snapshot.partitions if snapshot else (), key=lambda row: row.topic):
+        if name != arguments.text("name", name):
+            continue
         rows = list(group)
         sizes = [row.size_bytes for row in rows if row.size_bytes is not None]
         logs = [log for row in rows if (log := tiered.get(TopicPartition(name, row.partition))) is not None]

@@ -16,6 +16,8 @@ from tools.http.web_pages import is_ip_address
 READ_ONLY_REFUSAL: Final = (
     "this console is read-only for this cluster -> start it without --read-only, or without its --read-only-cluster"
 )
+#: The page sends the token in this header, because a proxy may use Authorization for its own authentication.
+TOKEN_HEADER: Final = "x-blumfeld-token"
 _READING_POSTS: Final = (
     *(f"/api/records/{name}" for name in ("search", "export", "export-all", "count", "latest", "find")),
     "/api/replay/preview",
@@ -51,7 +53,7 @@ class AccessPolicy:
         if not is_own_origin or headers.get("sec-fetch-site") not in (None, "same-origin", "none"):
             advice = "a proxy must pass on the Host header with its port; in nginx: proxy_set_header Host $http_host"
             return Refusal(403, f"the console serves only requests of its own page -> {advice}")
-        presented = headers.get("authorization", "").removeprefix("Bearer ")
+        presented = headers.get(TOKEN_HEADER) or headers.get("authorization", "").removeprefix("Bearer ")
         if self.token is not None and not hmac.compare_digest(presented.encode(), self.token.encode()):
             return Refusal(401, "this console needs the token that it printed at its start")
         # A page of another origin cannot send this content type without the server's consent.

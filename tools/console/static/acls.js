@@ -1,5 +1,6 @@
 // The ACL entries, the check of an access, and the recent denials with their cures.
 
+import { fromAddress } from "./address.js";
 import { get, poll, post } from "./api.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
@@ -81,13 +82,19 @@ function confirmCure({ access, entries, cures }, done) {
   });
 }
 
+/** A cluster without an authorizer is a usual set-up, and not a failure. */
+const explainIfDisabled = (show) => (error) => {
+  if (error.code !== "SECURITY_DISABLED") throw error;
+  show(notice("plain", error.message));
+};
+
 export function aclsTab({ show, guard, signal }) {
-  const wanted = { search: "", page: 0 };
+  const wanted = { search: fromAddress("filter"), page: 0 };
   const ask = (changes) => {
     Object.assign(wanted, changes);
     refresh();
   };
-  const refresh = poll(signal, 2000, () => guard(async () => render(await get("acls", wanted))));
+  const refresh = poll(signal, 2000, () => guard(() => get("acls", wanted).then(render, explainIfDisabled(show))));
 
   function render(view) {
     const row = (entry) => [...entryRow(entry), changeButton("Remove", () => remove(entry), "danger")];
@@ -148,12 +155,14 @@ export function aclsTab({ show, guard, signal }) {
 
 export function denialsTab({ show, guard, signal }) {
   let view;
-  let filter = "";
+  let filter = fromAddress("filter").toLowerCase();
   const refresh = poll(signal, 2000, () =>
-    guard(async () => {
-      view = await get("acls/denials");
-      render();
-    }),
+    guard(() =>
+      get("acls/denials").then((found) => {
+        view = found;
+        render();
+      }, explainIfDisabled(show)),
+    ),
   );
 
   function render() {

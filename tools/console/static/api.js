@@ -3,9 +3,11 @@
 const TOKEN_KEY = "blumfeld.token";
 
 export class ApiError extends Error {
-  constructor(status, message) {
+  /** `code` is the name of a Kafka error, if that is the cause. */
+  constructor(status, message, code) {
     super(message);
     this.status = status;
+    this.code = code;
   }
 }
 
@@ -17,17 +19,22 @@ export const post = (path, body = {}) => request(`api/${path}`, { method: "POST"
 
 async function request(url, options) {
   const token = encodeURIComponent(localStorage.getItem(TOKEN_KEY) ?? "");
-  const headers = { "Content-Type": "application/json", Authorization: `Bearer ${token}` };
+  const headers = { "Content-Type": "application/json", "X-Blumfeld-Token": token };
+  // fetch refuses an address with a user and a password, which a relative one would inherit from the page.
+  const address = new URL(url, location.origin + location.pathname);
   let response;
   try {
-    response = await fetch(url, { ...options, headers, signal: AbortSignal.timeout(70_000) });
+    response = await fetch(address, { ...options, headers, signal: AbortSignal.timeout(70_000) });
   } catch {
     throw new ApiError(0, "The console's server does not respond -> start it again: blumfeld up, or blumfeld console");
   }
-  const body = await response
-    .json()
-    .catch(() => ({ error: `The console's server failed with status ${response.status}` }));
-  if (!response.ok) throw new ApiError(response.status, body.error);
+  const body = await response.json().catch(() => undefined);
+  if (body === undefined || (!response.ok && !body?.error)) {
+    // Status 401 from a proxy is not about the console's token.
+    const advice = response.status === 401 ? " -> reload the page, and sign in to the proxy" : "";
+    throw new ApiError(502, `The console's server or a proxy failed with status ${response.status}${advice}`);
+  }
+  if (!response.ok) throw new ApiError(response.status, body.error, body.code);
   return body;
 }
 

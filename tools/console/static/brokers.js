@@ -1,9 +1,11 @@
-// The settings of each broker.
+// The brokers: their state, disks and leaderships, and the settings of each.
 
+import { fromAddress } from "./address.js";
 import { get, poll } from "./api.js";
 import { h } from "./dom.js";
+import * as format from "./format.js";
 import { settingsCard, settingsSaver, valueFields } from "./settings.js";
-import { checkbox, dialog, field, heading, select, toast } from "./widgets.js";
+import { card, checkbox, dialog, field, heading, link, notice, pill, select, table, toast } from "./widgets.js";
 
 const ORIGINS = {
   DYNAMIC_BROKER: "set for this broker",
@@ -13,29 +15,65 @@ const ORIGINS = {
 
 const isDynamic = (entry) => entry.source.startsWith("DYNAMIC");
 
+const COLUMNS = [
+  "Broker",
+  "State",
+  "~Address",
+  "~Controller",
+  "#Leaderships",
+  "~#Replicas",
+  "#Disk used",
+  "#Disk free",
+];
+
+const brokerRow = (node) => [
+  node.id,
+  link("brokers", node.id, `Broker ${node.id}`),
+  pill(node.broker),
+  [node.address ?? "–", node.rack && ` · rack ${node.rack}`],
+  node.controller ?? "–",
+  format.number(node.leads),
+  format.number(node.holds),
+  format.bytes(node.size_bytes),
+  format.bytes(node.free_bytes),
+];
+
 export function brokersPage({ show, guard, signal }, broker = "") {
+  let brokers;
   let view;
-  let filter = "";
-  show(heading("Brokers"));
-  const refresh = poll(signal, 3000, () =>
+  let failure;
+  let filter = fromAddress("filter");
+  render();
+  poll(signal, 2000, () =>
     guard(async () => {
-      view = await get("broker/settings", { broker });
+      ({ brokers } = await get("brokers"));
       render();
     }),
   );
+  // The list must stay readable while the chosen broker is down, or its settings may not be read.
+  const refresh = poll(signal, 3000, async () => {
+    failure = await get("broker/settings", { broker }).then(
+      (found) => {
+        view = found;
+      },
+      (error) => error,
+    );
+    render();
+  });
 
   function render() {
-    const tab = (id) =>
-      h("a", { href: `#/brokers/${id}`, "aria-current": id === view.broker && "page" }, `Broker ${id}`);
     const onchange = (text) => {
       filter = text;
       render();
     };
-    const entries = view.configs.toSorted((a, b) => isDynamic(b) - isDynamic(a));
+    const originOf = (entry) => ORIGINS[entry.source];
+    const entries = view?.configs.toSorted((a, b) => isDynamic(b) - isDynamic(a));
     show(
       heading("Brokers"),
-      h("nav.tabs", { "aria-label": "Brokers" }, view.brokers.map(tab)),
-      settingsCard("Settings", entries, { filter, onchange, edit, originOf: (entry) => ORIGINS[entry.source] }),
+      card("All brokers", null, brokers ? table(COLUMNS, brokers.map(brokerRow)) : h("p.muted", "Loading…")),
+      failure
+        ? card("Settings", null, notice("warn", failure.message))
+        : view && settingsCard(`Settings of broker ${view.broker}`, entries, { filter, onchange, edit, originOf }),
     );
   }
 

@@ -1,23 +1,24 @@
-// The cluster page: nodes, the test load, charts, partitions and the timeline.
+// The cluster page: health, charts, groups, nodes, partitions and the timeline.
 
+import { fromAddress, keepInAddress } from "./address.js";
 import { get, poll, post } from "./api.js";
 import { drawChart, WINDOW_MS } from "./charts.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
+import { laggingGroupsCard } from "./groups.js";
+import { healthSummary } from "./health.js";
+import { loadCard } from "./test_load.js";
 import {
   card,
   checkbox,
   empty,
   glossary,
-  notice,
-  outageNotice,
   pager,
   partitionSorting,
   partitionTable,
   pill,
   replicaLegend,
   search,
-  stat,
   timeline,
   toast,
   toneOf,
@@ -34,14 +35,19 @@ const NODE_ACTIONS = {
   paused: [["kill", "Kill"], ["resume", "Resume"], null],
   "cut off": [["kill", "Kill"], null, ["rejoin", "Reconnect"]],
 };
-const LANE_MS = 30_000;
 /** After an action, the page updates quickly for this long. */
 const HURRY_MS = 6000;
 
 export function clusterPage({ show, showStatus, guard, signal }) {
-  const query = { filter: "", internal: false, problems: false, page: 0 };
+  const query = {
+    filter: fromAddress("filter"),
+    internal: Boolean(fromAddress("internal")),
+    problems: Boolean(fromAddress("problems")),
+    page: 0,
+  };
   const order = partitionSorting(() => setQuery({ sort: order.title, descending: order.descending }));
   const busyNodes = new Set();
+  const laggingGroups = laggingGroupsCard(signal);
   let view;
   let points = [];
   let hurryUntil = 0;
@@ -60,6 +66,7 @@ export function clusterPage({ show, showStatus, guard, signal }) {
 
   function setQuery(changes) {
     Object.assign(query, { page: 0 }, changes);
+    keepInAddress({ internal: query.internal, problems: query.problems });
     refresh();
   }
 
@@ -79,33 +86,26 @@ export function clusterPage({ show, showStatus, guard, signal }) {
   }
 
   function render() {
-    const { verdict, problems, warnings, unchecked } = view.status;
-    const remarks = [...problems, ...warnings, ...unchecked.map((each) => `not checked: ${each}`)];
-    const isStale = verdict === "unreachable";
-    const summary =
-      outageNotice(view.status) ||
-      h(
-        "p.summary",
-        { class: toneOf(verdict), role: "status" },
-        remarks.map(format.sentence).join(" · ") ||
-          (verdict === "connecting" ? "Connecting…" : "All nodes respond, and every replica is in sync."),
-      );
+    const isStale = view.status.verdict === "unreachable";
+    // A cluster of `blumfeld up` is there to try failures, and any other one to do work.
+    const isLocal = view.nodes.some((node) => node.process);
+    const nodes = h(
+      "section.nodes",
+      { "aria-label": "Nodes", "data-key": "nodes" },
+      view.nodes.map((node) => nodeCard(node, isStale)),
+    );
+    const load = !view.status.read_only && loadCard(view.load, act, !isLocal);
+    const curves = h("div.charts", { "data-key": "charts" }, charts().map(chartCard));
+    const partitions = partitionsCard(isStale);
     show(
       h("h1.hidden", "Cluster"),
-      summary,
+      healthSummary(view.status),
       h(
-        "div.split.cluster",
-        { "data-key": "split" },
+        "div.split",
+        { "data-key": "split", class: isLocal && "local" },
         h(
           "div.stack",
-          h(
-            "section.nodes",
-            { "aria-label": "Nodes" },
-            view.nodes.map((node) => nodeCard(node, isStale)),
-          ),
-          loadCard(view.load),
-          h("div.charts", charts().map(chartCard)),
-          partitionsCard(isStale),
+          isLocal ? [nodes, load, curves, partitions, laggingGroups] : [curves, laggingGroups, nodes, partitions, load],
         ),
         h("aside", timelineCard()),
       ),
@@ -164,82 +164,6 @@ export function clusterPage({ show, showStatus, guard, signal }) {
     );
   }
 
-  function loadCard(load) {
-    const isActive = ["starting", "running", "checking"].includes(load.state);
-    const acks = h(
-      "select",
-      { id: "acks", "aria-label": "Acknowledgements", disabled: isActive },
-      h("option", { value: "all" }, "acks=all"),
-      h("option", { value: "1" }, "acks=1"),
-    );
-    const onclick = () =>
-      isActive ? act("load/stop") : act("load/start", { acks: document.getElementById("acks").value });
-    const label =
-      { starting: "Starting…", running: "Stop and check", checking: "Checking…" }[load.state] ?? "Start test load";
-    const tools = h("div.tools", acks, h("button", { class: isActive ? "" : "primary", onclick }, label));
-    if (view.status.read_only) return null;
-    if (load.acknowledged == null) {
-      const fault = view.nodes.some((node) => node.process)
-        ? "kill a node"
-        : "stop a node, for example with docker compose kill";
-      const text = `Writes ${load.rate} numbered records a second to the topic ${load.topic} and reads them back. Start it, ${fault}, and see how long writes stall and whether any are lost.`;
-      return card("Test load", tools, load.error && notice("bad", load.error), h("p.muted", text));
-    }
-    const { report } = load;
-    const violations = Object.keys(report?.violations ?? {});
-    return card(
-      "Test load",
-      tools,
-      load.error && notice("bad", load.error),
-      h(
-        "dl.stats",
-        stat("Acknowledged", format.number(load.acknowledged)),
-        stat("Read back", format.number(load.read_back)),
-        load.error && !load.lost
-          ? stat("Lost", "unknown", "warn")
-          : stat(report ? "Lost" : "Lost so far", format.number(load.lost), load.lost ? "bad" : report && "good"),
-        stat("Longest stall", format.duration(load.longest_stall_ms)),
-      ),
-      lanes(load),
-      report &&
-        h(
-          "p.muted",
-          `Everything was read again: ${format.number(report.lost)} lost, ${format.number(report.duplicated)} duplicated, ${format.number(report.reordered)} out of order.`,
-        ),
-      report?.explanation && notice("warn", report.explanation),
-      violations.length > 0 && notice("bad", `guarantees were broken: ${violations.join(", ")}`),
-    );
-  }
-
-  /** One bar per partition for the last half minute, interrupted where the partition acknowledged nothing. */
-  function lanes(load) {
-    const beginMs = load.ended_ms - LANE_MS;
-    const percent = (timeMs) => (100 * Math.max(0, timeMs - beginMs)) / LANE_MS;
-    const span = (from, to) => `left:${percent(from).toFixed(1)}%;right:${(100 - percent(to)).toFixed(1)}%`;
-    const lane = (_, partition) => {
-      const stalls = load.stalls
-        .map(([number, from, ms]) => [number, from, from + ms])
-        .filter(([number, , endMs]) => number === partition && endMs > beginMs);
-      const longestMs = Math.max(0, ...stalls.map(([, from, to]) => to - from));
-      const gap = ([, from, to]) => h("i.gap", { style: span(from, to), title: format.duration(to - from) });
-      const label = `Partition ${partition}: ${longestMs ? `stalled for ${format.duration(longestMs)}` : "no stall"}`;
-      return h(
-        "div.lane",
-        { role: "img", "aria-label": label },
-        h("span", `${load.topic}/${partition}`),
-        h("div", h("i.acks", { style: span(load.began_ms, load.ended_ms) }), stalls.map(gap)),
-        h("b", longestMs > 0 && format.duration(longestMs)),
-      );
-    };
-    const legend = h(
-      "p.legend",
-      h("span", h("i.swatch.acks"), "acknowledgements"),
-      h("span", h("i.swatch.gap"), "stall"),
-      h("span", "last 30 s"),
-    );
-    return h("div.lanes", Array.from({ length: Math.min(load.partitions, 6) }, lane), legend);
-  }
-
   function charts() {
     const latencies = view.load.state === "running" ? view.load.latencies : null;
     const curve = (name, field, color, from = points) => ({ name, field, color, points: from });
@@ -269,8 +193,7 @@ export function clusterPage({ show, showStatus, guard, signal }) {
 
   function chartCard({ id, title, unit, curves }) {
     const latest = ({ points, field }) => format.sum(points.at(-1)?.[field], points.at(-1)?.[`is_${field}_partial`]);
-    const entry = (curve) =>
-      h("span", h("i.swatch", { class: curve.color }), `${curve.name} `, h("b", latest(curve)));
+    const entry = (curve) => h("span", h("i.swatch", { class: curve.color }), `${curve.name} `, h("b", latest(curve)));
     return card(
       title,
       h("span.muted", unit),
@@ -291,14 +214,18 @@ export function clusterPage({ show, showStatus, guard, signal }) {
     const page = view.partitions;
     const tools = [
       search("Filter by topic", (filter) => setQuery({ filter })),
-      checkbox("Problems only", { onchange: (event) => setQuery({ problems: event.target.checked }) }),
-      checkbox("Internal", { onchange: (event) => setQuery({ internal: event.target.checked }) }),
+      checkbox("Problems only", {
+        checked: query.problems,
+        onchange: (event) => setQuery({ problems: event.target.checked }),
+      }),
+      checkbox("Internal", {
+        checked: query.internal,
+        onchange: (event) => setQuery({ internal: event.target.checked }),
+      }),
     ];
     if (!page?.total) {
       const isFiltered = query.filter || query.problems;
-      const advice = isFiltered
-        ? "Change the filter."
-        : ["Start the test load, or ", h("a", { href: "#/topics" }, "create a topic"), "."];
+      const advice = isFiltered ? "Change the filter." : h("a", { href: "#/topics" }, "Create a topic");
       return card(
         "Partitions",
         tools,

@@ -5,11 +5,13 @@ import { h } from "./dom.js";
 import * as format from "./format.js";
 import { runScan, scanRunner } from "./scan.js";
 import { inUtc, searchForm, tabAddress, visibleValues } from "./search_form.js";
-import { card, dialog, empty, field, link, notice, table, toast } from "./widgets.js";
+import { card, checkbox, dialog, empty, field, link, notice, table, toast } from "./widgets.js";
 
 const FIELDS = ["until", "key", "text", "where", "ignore_case"];
 const CONSEQUENCE =
   "Each record gets the current time and loses the headers of its error. Every group of its topic reads it again.";
+
+const canBeSent = (group) => group.waiting > 0 && !group.obstacle && group.error != null;
 
 export function deadLettersTab({ show, signal, query }, topic) {
   const scans = scanRunner(signal, render);
@@ -62,14 +64,14 @@ export function deadLettersTab({ show, signal, query }, topic) {
       render();
     };
     const error = group.error ?? "other errors; add a filter to tell them apart";
-    const canBeSent = group.waiting > 0 && !group.obstacle && group.error != null;
     const [partition, from] = group.first ?? [];
     return [
       JSON.stringify(group.kind),
       [
         h(
           "label.check",
-          canBeSent && h("input.changes", { type: "checkbox", onchange }),
+          canBeSent(group) &&
+            h("input.changes", { type: "checkbox", checked: chosen.has(group), "data-controlled": true, onchange }),
           error ? h("code", error) : h("i.muted", group.destination ? "no error is named" : "not dead letters"),
         ),
         group.destination && group.obstacle && h("div.muted", format.sentence(group.obstacle.replace(" -> ", ": "))),
@@ -81,6 +83,16 @@ export function deadLettersTab({ show, signal, query }, topic) {
     ];
   }
 
+  function selectAll() {
+    const groups = plan.groups.filter(canBeSent);
+    const onchange = (event) => {
+      chosen = new Set(event.target.checked ? groups : []);
+      render();
+    };
+    const attributes = { checked: chosen.size === groups.length, "data-controlled": true, onchange };
+    return groups.length > 0 && h("div.changes", checkbox("Select all", attributes));
+  }
+
   function render() {
     if (signal.aborted) return;
     const waiting = [...chosen].reduce((total, group) => total + group.waiting, 0);
@@ -88,12 +100,14 @@ export function deadLettersTab({ show, signal, query }, topic) {
     show(
       card(
         "Dead letters",
-        plan &&
+        plan && [
+          selectAll(),
           h(
             "button.changes.primary",
             { onclick: confirm, disabled: !waiting },
             waiting ? `Send ${format.count(waiting, "record")} back` : "Send back",
           ),
+        ],
         searchForm({ topic, tab: "dead-letters", names: FIELDS, values, onsearch: preview }),
         scans.view(),
         problems.length > 0 && notice("warn", ...problems),

@@ -19,7 +19,7 @@ export function h(selector, ...rest) {
 /**
  * Make `children` the content of `parent`. Existing nodes are updated in place, so that focus, selection, typed text
  * and open details survive. Elements are matched by `data-key`, or else by position. `data-keep` protects an element's
- * content, for charts.
+ * content, for charts. A checkbox with `data-controlled` takes the new element's state.
  */
 export function update(parent, ...children) {
   const wanted = visible(children).map((child) => (child instanceof Node ? child : document.createTextNode(child)));
@@ -47,6 +47,7 @@ function copyInto(old, node) {
     for (const { name, value } of node.attributes) if (old.getAttribute(name) !== value) old.setAttribute(name, value);
     for (const name in { ...old.handlers, ...node.handlers }) old[name] = node.handlers[name] ?? null;
     old.handlers = node.handlers;
+    if ("controlled" in node.dataset) old.checked = node.checked;
     update(old, ...node.childNodes);
   }
   return old;

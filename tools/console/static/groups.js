@@ -1,7 +1,8 @@
 // The pages of groups and open transactions.
 
+import { fromAddress } from "./address.js";
 import { get, paced, poll, post } from "./api.js";
-import { h } from "./dom.js";
+import { h, update } from "./dom.js";
 import * as format from "./format.js";
 import { tabAddress } from "./search_form.js";
 import {
@@ -25,6 +26,8 @@ import {
 } from "./widgets.js";
 
 const PAGE_SIZE = 50;
+const LAGGING_SHOWN = 5;
+const GROUP_COLUMNS = ["Name", "State", "~Protocol", "~Topics", "#Lag"];
 // The numeric columns of a group's partitions: heading -> field.
 const OFFSET_COLUMNS = { "~#Committed": "current_offset", "~#End": "log_end_offset", "#Lag": "lag" };
 const SHARE_COLUMNS = {
@@ -44,7 +47,7 @@ export function groupsPage(page) {
 export const groupWarnings = ({ warning, unread }) =>
   [warning, unread > 0 && `the offsets of ${format.count(unread, "group")} could not be read`].filter(Boolean);
 
-export const groupRow = (group) => [
+const groupRow = (group) => [
   group.group_id,
   link("groups", group.group_id),
   pill(group.state),
@@ -55,7 +58,7 @@ export const groupRow = (group) => [
 
 /** List all groups, or those that read `topic` with their lag in that topic. */
 export function groupsCard({ show, guard, signal }, topic) {
-  let filter = "";
+  let filter = fromAddress("filter");
   const order = sorting({ Name: null, State: null, Lag: null }, () => refresh());
   const onchange = (text) => {
     filter = text;
@@ -70,27 +73,54 @@ export function groupsCard({ show, guard, signal }, topic) {
   const refresh = poll(signal, 3000, () =>
     paced(() =>
       guard(async () => {
-        const list = await get("groups", { filter, topic: topic ?? "", sort: order.title, descending: order.descending });
+        const list = await get("groups", {
+          filter,
+          topic: topic ?? "",
+          sort: order.title,
+          descending: order.descending,
+        });
         const { groups, total } = list;
         const warnings = groupWarnings(list);
         const advice = filter
           ? "Change the filter."
           : ["Start one with ", h("code", `blumfeld consume ${topic ?? "orders"} --group billing`)];
-        const columns = ["Name", "State", "~Protocol", "~Topics", "#Lag"];
         render(
           warnings,
           groups.length
-            ? table(columns, groups.map(groupRow), order)
+            ? table(GROUP_COLUMNS, groups.map(groupRow), order)
             : warnings.length
               ? empty("Unknown", "Some groups could not be read.")
               : empty("No groups", advice),
           total > groups.length &&
-            h("p.muted", `The first ${groups.length} of ${format.count(total, "group")}. Sort or filter to see others.`),
+            h(
+              "p.muted",
+              `The first ${groups.length} of ${format.count(total, "group")}. Sort or filter to see others.`,
+            ),
           topic && groups.length > 0 && h("p.legend", `The lag is that in ${topic} only.`),
         );
       }),
     ),
   );
+}
+
+/** Return a card with the groups of the largest lag, which keeps itself up to date. */
+export function laggingGroupsCard(signal) {
+  const element = h("div", { "data-key": "lagging", "data-keep": true });
+  const render = (...content) =>
+    update(element, card("Most lagging groups", h("a", { href: "#/groups" }, "All groups"), content));
+  const onList = (list) => {
+    const warnings = groupWarnings(list);
+    render(
+      warnings.length > 0 && notice("warn", ...warnings),
+      list.groups.length
+        ? table(GROUP_COLUMNS, list.groups.slice(0, LAGGING_SHOWN).map(groupRow))
+        : warnings.length === 0 && h("p.muted", "The cluster has no groups."),
+    );
+  };
+  const onError = (error) => render(h("p.muted", `The groups could not be read: ${error.message.split(" -> ")[0]}`));
+  render(h("p.muted", "Loading…"));
+  poll(signal, 3000, () => paced(() => get("groups", { sort: "Lag", descending: true }).then(onList, onError)));
+  return element;
 }
 
 function rebalancesCard(causes) {

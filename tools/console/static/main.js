@@ -8,10 +8,11 @@ import { clusterName, clusterSwitcher, loadClusters } from "./clusters.js";
 import { h, update } from "./dom.js";
 import { faultsPage } from "./faults.js";
 import { groupPage, groupsPage, transactionsPage } from "./groups.js";
+import { outageNotice, verdictOf } from "./health.js";
 import { subjectPage, subjectsPage } from "./schemas.js";
 import { searchPage } from "./search.js";
 import { topicPage, topicsPage } from "./topics.js";
-import { card, field, notice, outageNotice, pill, valuesOf, verdictOf } from "./widgets.js";
+import { card, field, notice, pill, valuesOf } from "./widgets.js";
 
 const THEME_KEY = "blumfeld.theme";
 /** Section -> its title, its page, and the page of one of its items. */
@@ -106,7 +107,7 @@ function pageContext(signal) {
   const content = h("div.stack");
   main.replaceChildren(outage, failure, content);
   showOutage();
-  /** Run a step that loads data. If it fails, show the error and dim the content, which is now out of date. */
+  /** Run a step that loads data. If it fails, show the error and gray out the content, which is now out of date. */
   async function guard(step) {
     let error;
     await step().catch((caught) => (error = caught));

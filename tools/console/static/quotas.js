@@ -1,5 +1,6 @@
 // The quotas of users, client ids and addresses.
 
+import { fromAddress } from "./address.js";
 import { get, poll, post } from "./api.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
@@ -31,7 +32,7 @@ function limitField(name, value) {
 
 export function quotasTab({ show, guard, signal }) {
   let quotas;
-  let filter = "";
+  let filter = fromAddress("filter").toLowerCase();
   const refresh = poll(signal, 2000, () =>
     guard(async () => {
       ({ quotas } = await get("quotas"));

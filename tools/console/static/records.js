@@ -7,7 +7,7 @@ import { fileLoader } from "./load_file.js";
 import { matchActions } from "./matches.js";
 import { recordHeadings, recordRow } from "./record.js";
 import { ALL_FIELDS, columnsOf, decodingsOf, inUtc, isFiltered, searchForm, visibleValues } from "./search_form.js";
-import { card, changeButton, checkbox, dialog, empty, field, notice, pairs, toast } from "./widgets.js";
+import { card, changeButton, checkbox, dialog, empty, field, menu, notice, pairs, toast } from "./widgets.js";
 
 /** When newer records arrive, the page keeps this many, and drops the oldest. */
 const RECORDS_MAX = 500;
@@ -137,8 +137,7 @@ export function recordsTab({ show, signal, query }, topic) {
     const tools = [
       h("button.phone", { onclick: toggleForm, "aria-expanded": String(showsForm) }, "Filters"),
       checkbox("Follow", { onchange: (event) => (following = event.target.checked) }),
-      actions.buttons(),
-      loader.button(),
+      menu("More", actions.buttons(), loader.button()),
       changeButton("Send record", sendRecord),
     ];
     const newestFirst = isNewestFirst(values);

@@ -1,5 +1,6 @@
 // The subjects of the schema registry, and one subject with its versions.
 
+import { fromAddress } from "./address.js";
 import { get, poll } from "./api.js";
 import { isFurtherCluster } from "./clusters.js";
 import { h } from "./dom.js";
@@ -12,7 +13,7 @@ export const subjectsPage = (page) => subjectsList(page, "");
 
 /** List all subjects, or on a topic's page those of `topic`. */
 export function subjectsList({ show, guard, signal }, topic) {
-  const query = { filter: "", page: 0, topic };
+  const query = { filter: fromAddress("filter"), page: 0, topic };
   const refresh = poll(signal, 5000, () => guard(async () => render(await get("subjects", query))));
   const ask = (changes) => {
     Object.assign(query, changes);

@@ -1,5 +1,6 @@
 // The list of topics, and one topic with its partitions, configuration and history.
 
+import { fromAddress, keepInAddress } from "./address.js";
 import { get, poll, post } from "./api.js";
 import { deadLettersTab } from "./dead_letters.js";
 import { h } from "./dom.js";
@@ -9,6 +10,7 @@ import { latestTab } from "./latest.js";
 import { recordsTab } from "./records.js";
 import { subjectsList } from "./schemas.js";
 import { settingsCard, settingsSaver, valueFields } from "./settings.js";
+import { lastWrite, recordCount, retention, topicState, topicSummary } from "./topic_figures.js";
 import {
   card,
   changeButton,
@@ -20,6 +22,7 @@ import {
   glossary,
   heading,
   link,
+  menu,
   notice,
   pager,
   pairs,
@@ -53,12 +56,6 @@ const COLUMNS = [
 const NO_TOPICS = "The cluster has none yet, or none that the console is allowed to describe.";
 const COUNT_LEGEND =
   "Records are counted as end offsets minus start offsets. A topic that is compacted or has transactions may hold fewer. The number is unknown while a partition has no leader.";
-/** Why a topic has no count -> the cell and its explanation. */
-const UNCOUNTED = {
-  "no leader": ["unknown", "A partition has no leader."],
-  "no offsets": ["unknown", "A leader did not report its offsets."],
-  "too many partitions": ["not counted", "The listed topics have too many partitions. See the topic's Partitions tab."],
-};
 const TABS = {
   records: recordsTab,
   latest: latestTab,
@@ -71,7 +68,11 @@ const TABS = {
 };
 
 export function topicsPage({ show, guard, signal }) {
-  const query = { filter: "", internal: false, page: 0 };
+  const query = {
+    filter: fromAddress("filter"),
+    internal: Boolean(fromAddress("internal")),
+    page: Math.max(0, Number.parseInt(fromAddress("page"), 10) || 0),
+  };
   const order = sorting(
     {
       Name: (topic) => topic.name,
@@ -106,7 +107,7 @@ export function topicsPage({ show, guard, signal }) {
       topics = found;
       samples = samples.filter((each) => each.timeMs >= timeMs - RATE_WINDOW_MS || each === samples.at(-1));
       samples.push({ timeMs, ends: new Map(topics.map((topic) => [topic.name, topic.end_offsets])) });
-      render({});
+      if (!signal.aborted) render({});
     }),
   );
 
@@ -131,6 +132,7 @@ export function topicsPage({ show, guard, signal }) {
 
   function render(changes) {
     Object.assign(query, changes);
+    keepInAddress(changes);
     const matches = topics.filter(
       (topic) => (query.internal || !topic.internal) && topic.name.toLowerCase().includes(query.filter.toLowerCase()),
     );
@@ -148,10 +150,9 @@ export function topicsPage({ show, guard, signal }) {
         format.bytes(topic.size_bytes),
         topic.is_tiered && h("div.muted", `${format.bytes(topic.remote_bytes)} in the object store`),
       ],
-      topic.has_tiering_problem
-        ? [topic.state !== "ok" && [pill(topic.state), " "], h("span.pill.bad", "tiering problem")]
-        : pill(topic.state),
+      topicState(topic),
     ];
+    query.page = Math.min(query.page, Math.floor(Math.max(0, matches.length - 1) / PAGE_SIZE));
     const shown = order.sorted(matches).slice(query.page * PAGE_SIZE, (query.page + 1) * PAGE_SIZE);
     const rows = shown.map(row);
     const names = String(shown.map((topic) => topic.name).sort());
@@ -161,7 +162,10 @@ export function topicsPage({ show, guard, signal }) {
     }
     const tools = [
       search("Filter by name", (filter) => render({ filter, page: 0 })),
-      checkbox("Internal", { onchange: (event) => render({ internal: event.target.checked, page: 0 }) }),
+      checkbox("Internal", {
+        checked: query.internal,
+        onchange: (event) => render({ internal: event.target.checked, page: 0 }),
+      }),
     ];
     show(
       heading("Topics", changeButton("Create topic", createTopic, "primary")),
@@ -174,28 +178,6 @@ export function topicsPage({ show, guard, signal }) {
       ),
     );
   }
-}
-
-function recordCount({ records_max: recordsMax, uncounted } = {}) {
-  if (!uncounted) return format.number(recordsMax);
-  const [text, title] = UNCOUNTED[uncounted];
-  return h("span.muted", { title }, text);
-}
-
-function lastWrite({ newest_ms: newestMs } = {}) {
-  if (newestMs == null || newestMs < 0) return h("span.muted", newestMs == null ? "–" : "no records");
-  const ageMs = Date.now() - newestMs;
-  const text = ageMs < -60_000 ? `in ${format.age(-ageMs)}` : `${format.age(Math.max(0, ageMs))} ago`;
-  return h("time", { title: format.moment(newestMs) }, text);
-}
-
-function retention({ retention: configs = {} } = {}) {
-  const policy = configs["cleanup.policy"];
-  if (policy == null) return "–";
-  const limits = ["retention.ms", "retention.bytes"]
-    .filter((key) => policy.includes("delete") && Number(configs[key]) >= 0)
-    .map((key) => format.inLargerUnit(key, configs[key]) || `${configs[key]} ${key.split(".")[1]}`);
-  return [policy.includes("compact") && "compacted", ...limits].filter(Boolean).join(", ") || "unlimited";
 }
 
 async function createTopic() {
@@ -226,8 +208,10 @@ export function topicPage(page, name, tab = "records") {
       { href: `#/topics/${encodeURIComponent(name)}/${each}`, "aria-current": each === tab && "page" },
       each.replace("-", " "),
     );
+  const summary = topicSummary(page.signal, name);
   const frame = () => [
     heading([h("a", { href: "#/topics" }, "Topics"), h("span.muted", " / "), name], topicChanges(name)),
+    summary,
     h("nav.tabs", { "aria-label": "Topic" }, Object.keys(TABS).map(tabLink)),
   ];
   const show = (...content) => page.show(frame(), content);
@@ -268,11 +252,15 @@ function topicChanges(name) {
       },
       "The brokers may keep its records for up to a day, for blumfeld salvage undo. To erase them, empty the topic first.",
     );
-  return [
-    changeButton("Add partitions", grow),
-    changeButton("Empty topic", clear, "danger"),
-    changeButton("Delete topic", remove, "danger"),
-  ];
+  return h(
+    "div.changes",
+    menu(
+      "Actions",
+      changeButton("Add partitions", grow),
+      changeButton("Empty topic", clear, "danger"),
+      changeButton("Delete topic", remove, "danger"),
+    ),
+  );
 }
 
 function partitionsTab({ show, guard, signal }, name) {
@@ -343,7 +331,7 @@ function tiersCard({ summary, store_problems, rows }) {
 
 function configurationTab({ show, guard, signal }, name) {
   let topic;
-  let filter = "";
+  let filter = fromAddress("filter");
   const originOf = (entry) => entry.overridden && "set for this topic";
   const refresh = poll(signal, 5000, () =>
     guard(async () => {

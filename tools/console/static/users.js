@@ -1,5 +1,6 @@
 // The users who log in with a password.
 
+import { fromAddress } from "./address.js";
 import { get, poll, post } from "./api.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
@@ -19,7 +20,7 @@ function passwordOf({ password, again }) {
 
 export function usersTab({ show, guard, signal }) {
   let users;
-  let filter = "";
+  let filter = fromAddress("filter").toLowerCase();
   const refresh = poll(signal, 2000, () =>
     guard(async () => {
       ({ users } = await get("users"));

@@ -1,5 +1,6 @@
 // The parts that several pages share.
 
+import { fromAddress, keepInAddress } from "./address.js";
 import { clusterName } from "./clusters.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
@@ -49,7 +50,7 @@ export const heading = (title, ...tools) => h("div.heading", h("h1", title), h("
 
 export const empty = (title, ...advice) => h("div.empty", h("strong", title), h("p", advice));
 
-/** Show a message. The part after an arrow is its cure. */
+/** Show a message. The part after an arrow is its fix. */
 export function notice(tone, ...messages) {
   const lines = messages.map((message) => message.split(" -> "));
   return h(
@@ -61,20 +62,24 @@ export function notice(tone, ...messages) {
   );
 }
 
-/** Return the cluster's verdict in a word or two. */
-export const verdictOf = (status) =>
-  status.verdict === "unhealthy" && status.stops_writes ? "writes stopped" : status.verdict;
+export const stat = (label, value, tone, note) =>
+  h("div.stat", { class: tone, "data-key": label }, h("dt", label), h("dd", value), note && h("dd.note", note));
 
-/** Return a notice if the cluster is unreachable, has no active controller, or refuses writes. */
-export function outageNotice({ verdict, problems, advice }) {
-  if (verdict === "unreachable") return notice("bad", ...problems, "nothing on this page is current");
-  return (
-    verdict === "unhealthy" && advice && notice("bad", `${problems.map(format.sentence).join(" · ")} -> ${advice}`)
-  );
+/** A button that opens a list of buttons. */
+export const menu = (label, ...buttons) =>
+  h("details.menu", { "data-key": `menu ${label}` }, h("summary", label), h("div", buttons));
+
+/** The focus returns to the menu's own button, so that a dialog can give it back there. */
+function closeMenus(except) {
+  for (const element of document.querySelectorAll("details.menu[open]")) {
+    if (element === except) continue;
+    if (element.contains(document.activeElement)) element.firstChild.focus();
+    element.open = false;
+  }
 }
 
-export const stat = (label, value, tone) =>
-  h("div.stat", { class: tone, "data-key": label }, h("dt", label), h("dd", value));
+addEventListener("click", (event) => closeMenus(event.target.closest("summary")?.parentNode), { capture: true });
+addEventListener("keydown", (event) => event.key === "Escape" && closeMenus());
 
 /**
  * The order of a table, which a click on a heading changes. `keys` maps titles to the functions that `sorted` compares.
@@ -165,12 +170,17 @@ export const select = (name, options, chosen, attributes) =>
     options.map(([value, text]) => h("option", { value, selected: value === chosen }, text)),
   );
 
+/** The page starts with `fromAddress("filter")`. */
 export const search = (label, onchange) =>
   h("input", {
     type: "search",
     placeholder: label,
     "aria-label": label,
-    oninput: (event) => onchange(event.target.value),
+    value: fromAddress("filter"),
+    oninput(event) {
+      keepInAddress({ filter: event.target.value });
+      onchange(event.target.value);
+    },
   });
 
 /** Return a form's fields as an object, with true for a ticked checkbox. */

@@ -22,6 +22,11 @@ def test_the_page_is_served_under_loopback_names(host):
     assert status(OPEN, {"host": host, "origin": f"http://{host}", "sec-fetch-site": "same-origin"}) is None
 
 
+@pytest.mark.parametrize(("token", "expected"), [("secret-secret-secret", None), ("other", 401), ("", 401)])
+def test_the_token_has_its_own_header_beside_the_password_of_a_proxy(token, expected):
+    assert status(LOCKED, {"authorization": "Basic YTpi", "x-blumfeld-token": token}) == expected
+
+
 @pytest.mark.parametrize("path", ["/", "/api/status"])
 @pytest.mark.parametrize("host", ["", "other.test", "127.0.0.1.other.test", "a@localhost", "192.0.2.1", "[::1"])
 def test_a_foreign_host_header_is_refused(host, path):
