@@ -1,6 +1,8 @@
 """A simulated cluster for the commands and the console, which create their own clients, and its node failures."""
 
 import asyncio
+import sys
+import time
 from contextlib import asynccontextmanager
 from random import Random
 from types import SimpleNamespace
@@ -18,9 +20,10 @@ class ToolCluster(StoryCluster):
         self.target = Target(bootstrap_servers=",".join(map(str, bootstrap())), timeout_ms=5000, settings={})
         monkeypatch.setattr("client.network.client.SteadyClock", lambda: self.clock)
         monkeypatch.setattr("client.network.client._system_rng", lambda: SimRng(self.random.randrange(1 << 30)))
-        time = SimpleNamespace(monotonic=self.loop.time, time=lambda: self.clock.wall_ms() / 1000)
-        for module in ("tools.monitor.monitor", "tools.console.session"):
-            monkeypatch.setattr(f"{module}.time", time)
+        simulated = SimpleNamespace(monotonic=self.loop.time, time=lambda: self.clock.wall_ms() / 1000)
+        for name, module in list(sys.modules.items()):
+            if name.startswith("tools.") and getattr(module, "time", None) is time:
+                monkeypatch.setattr(module, "time", simulated)
 
     @asynccontextmanager
     async def failure(self, counts=(0, 1, 1, 2), within_s=0.2):
