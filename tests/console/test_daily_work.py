@@ -91,7 +91,7 @@ def test_a_topic_opens_with_its_figures_and_keeps_rare_actions_in_a_menu(console
         expect(stat(page, label)).to_have_text(text)
     expect(page.get_by_role("row", name="sink").get_by_role("cell").last).to_have_text("0")
     expect(button(page, "Delete topic")).to_be_hidden()
-    actions = page.get_by_text("Actions")
+    actions = page.get_by_text("Actions", exact=True)
     actions.focus()
     for key in ("Enter", "Tab", "Enter"):
         page.keyboard.press(key)

@@ -154,9 +154,9 @@ async def _serve(session: Session, handler: Handler, request: Request) -> Respon
     ) as error:
         return error_response(400, str(error))
     except KafkaError as error:
-        return error_response(_STATUSES[kind_of(error)], session.format_error(error), code=error.code.name)
+        return error_response(_STATUSES[kind_of(error)], session.format_error(error), error.code.name)
     except SchemaRegistryError as error:
-        # The page takes 401 to be about its own token.
+        # Status 401 would be taken to be about the console's own token.
         return error_response(error.status if error.status in (403, 404, 409, 422) else 502, str(error))
     except TimeoutError:
         return error_response(504, f"the request took more than {_REQUEST_TIMEOUT_S:.0f} s; check the cluster's status")

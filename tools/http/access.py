@@ -32,6 +32,8 @@ _READING_POSTS: Final = (
 class Refusal(NamedTuple):
     status: int
     message: str
+    #: For a refusal that the page handles itself.
+    code: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -55,7 +57,9 @@ class AccessPolicy:
             return Refusal(403, f"the console serves only requests of its own page -> {advice}")
         presented = headers.get(TOKEN_HEADER) or headers.get("authorization", "").removeprefix("Bearer ")
         if self.token is not None and not hmac.compare_digest(presented.encode(), self.token.encode()):
-            return Refusal(401, "this console needs the token that it printed at its start")
+            # After a 401, a browser forgets the password that it sends to a proxy.
+            status = 403 if TOKEN_HEADER in headers else 401
+            return Refusal(status, "this console needs the token that it printed at its start", "TOKEN_REQUIRED")
         # A page of another origin cannot send this content type without the server's consent.
         if method not in ("GET", "HEAD") and headers.get("content-type", "").partition(";")[0] != "application/json":
             return Refusal(415, "send the request with Content-Type: application/json")

@@ -69,5 +69,5 @@ async def read_json(request: Request) -> Any:
         raise BadRequest("the request body is not JSON") from None
 
 
-def error_response(status: int, message: str, **details: str) -> Response:
-    return JSONResponse({"error": message, **details}, status)
+def error_response(status: int, message: str, code: str = "") -> Response:
+    return JSONResponse({"error": message, "code": code} if code else {"error": message}, status)

@@ -3,7 +3,7 @@
 const TOKEN_KEY = "blumfeld.token";
 
 export class ApiError extends Error {
-  /** `code` is the name of a Kafka error, if that is the cause. */
+  /** `code` is TOKEN_REQUIRED, the name of a Kafka error, or missing. */
   constructor(status, message, code) {
     super(message);
     this.status = status;
@@ -18,7 +18,7 @@ export const get = (path, parameters = {}) => request(`api/${path}?${new URLSear
 export const post = (path, body = {}) => request(`api/${path}`, { method: "POST", body: JSON.stringify(body) });
 
 async function request(url, options) {
-  const token = encodeURIComponent(localStorage.getItem(TOKEN_KEY) ?? "");
+  const token = encodeURIComponent(localStorage.getItem(TOKEN_KEY) || "none");
   const headers = { "Content-Type": "application/json", "X-Blumfeld-Token": token };
   // fetch refuses an address with a user and a password, which a relative one would inherit from the page.
   const address = new URL(url, location.origin + location.pathname);
@@ -30,7 +30,6 @@ async function request(url, options) {
   }
   const body = await response.json().catch(() => undefined);
   if (body === undefined || (!response.ok && !body?.error)) {
-    // Status 401 from a proxy is not about the console's token.
     const advice = response.status === 401 ? " -> reload the page, and sign in to the proxy" : "";
     throw new ApiError(502, `The console's server or a proxy failed with status ${response.status}${advice}`);
   }

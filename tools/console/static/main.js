@@ -112,7 +112,7 @@ function pageContext(signal) {
     let error;
     await step().catch((caught) => (error = caught));
     if (signal.aborted) return;
-    if (error?.status === 401) return askForToken();
+    if (error?.code === "TOKEN_REQUIRED") return askForToken();
     if (error?.status === 0) showStatus({ verdict: "disconnected" });
     if (error && error.status == null) reportError(error);
     update(failure, error && !status.problems.includes(error.message) && notice("bad", error.message));
@@ -140,7 +140,8 @@ function navigate() {
   const context = { ...pageContext(current.signal), query: Object.fromEntries(new URLSearchParams(query)) };
   (path[0] && itemPage ? itemPage : listPage)(context, ...path);
   if (section !== "cluster") {
-    const onError = (error) => (error.status === 401 ? askForToken() : showStatus({ verdict: "disconnected" }));
+    const onError = (error) =>
+      error.code === "TOKEN_REQUIRED" ? askForToken() : showStatus({ verdict: "disconnected" });
     poll(current.signal, 2000, () => get("status").then(showStatus, onError));
   }
 }

@@ -22,7 +22,7 @@ def test_the_page_is_served_under_loopback_names(host):
     assert status(OPEN, {"host": host, "origin": f"http://{host}", "sec-fetch-site": "same-origin"}) is None
 
 
-@pytest.mark.parametrize(("token", "expected"), [("secret-secret-secret", None), ("other", 401), ("", 401)])
+@pytest.mark.parametrize(("token", "expected"), [("secret-secret-secret", None), ("other", 403), ("", 403)])
 def test_the_token_has_its_own_header_beside_the_password_of_a_proxy(token, expected):
     assert status(LOCKED, {"authorization": "Basic YTpi", "x-blumfeld-token": token}) == expected
 
