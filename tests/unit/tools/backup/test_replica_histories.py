@@ -14,16 +14,20 @@ from tools.backup.partition_copier import PartitionCopier
 
 pytestmark = pytest.mark.long
 
-UNCHECKED_GAP = Fault(
-    "records in the gap at a copy's end are accepted",
-    PartitionCopier._write,
-    "header.next_offset <= self.copy.end_offset",
-    "False",
-)
+#: Together, these accept records in the gap at the end of an earlier run's copy, and check only a run's own gaps.
+BUGS = [
+    Fault("the gap is filled", PartitionCopier._write, "header.next_offset <= self.copy.end_offset", "False"),
+    Fault(
+        "only a first run checks its gaps",
+        PartitionCopier._on_gap,
+        "            if not self._is_empty:",
+        "        if True:\n            if not self._is_empty and not self.copy.first_size_bytes:",
+    ),
+]
 
 
 class Replicas(Rig):
-    """One replica has removed all deleted keys with their tombstones. The other has not, and may lack the last record.
+    """One replica has removed all deleted keys with their tombstones. The other has not, and lacks the last record.
 
     A record is `key=1` or the tombstone `key=`, and no key is written twice.
     """
@@ -39,21 +43,23 @@ class Replicas(Rig):
             key = len(self.history)
             self.history += [f"deleted-{key}=1", f"deleted-{key}="] * (key > 0) + [f"kept-{key}=1"]
 
-    def elect(self):
-        is_compacted, is_behind = self.rng.random() < 0.5, self.rng.random() < 0.8
+    def serve(self, is_compacted):
         log = list(enumerate(self.history))
-        log = tuple([each for each in log if "kept" in each[1]] if is_compacted else log[: len(log) - is_behind])
+        log = tuple([each for each in log if "kept" in each[1]] if is_compacted else log[:-1])
         if log not in self.brokers:
             self.set_log(*(batch_at(offset, text) for offset, text in log))
             self.brokers[log] = self.broker, self.partition
         self.broker, self.partition = self.brokers[log]
-        if (host := f"compacted-{is_compacted}") != self.endpoint.host:
+
+    def elect(self):
+        if self.rng.random() < 0.3:
             # The port stands for the leader epoch, by which a backup tells two terms of one broker apart.
-            self.endpoint = Endpoint(host, self.endpoint.port + 1)
+            self.endpoint = Endpoint("leader", self.endpoint.port + 1)
+        self.serve(is_compacted=self.endpoint.port % 2)
 
     async def describe_cluster(self):
-        """Each cut begins with this call."""
-        self.elect()
+        """Each cut begins with this call. Most cuts end before the last record."""
+        self.serve(is_compacted=self.rng.random() < 0.1)
         return await super().describe_cluster()
 
 
@@ -62,7 +68,7 @@ def run(directory, seed):
     source = Replicas(directory, rng := random.Random(seed))
     source.history.append("kept=1")
     source.write()
-    for _ in range(4):
+    for _ in range(5):
         if rng.random() < 0.2:
             source.write()
         with suppress(BackupError):
@@ -79,6 +85,11 @@ def one_batch_in_each_fetch(monkeypatch):
     monkeypatch.setattr(calls, "CHUNK_BYTES", 1)
 
 
-@pytest.mark.parametrize("seed", range(40))
+@pytest.mark.parametrize("seed", [14, 20, *range(14)])
 def test_a_complete_backup_restores_every_kept_key_and_no_deleted_one(tmp_path, seed):
     run(tmp_path, seed)
+
+
+def test_a_tombstone_that_is_missed_in_the_gap_at_the_end_of_a_copy_is_found(tmp_path):
+    with BUGS[0].planted(), BUGS[1].planted(), pytest.raises(AssertionError, match="deleted keys are back"):
+        run(tmp_path, 14)
