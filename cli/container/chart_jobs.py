@@ -132,10 +132,12 @@ def _outage_objections(wanted: Wanted, health: Health) -> Iterator[str]:
 def _unchecked_objections(wanted: Wanted, namespace: str, error: KafkaError | ConfigError) -> list[str]:
     """An error does not show that the cluster is down: it may serve clients that this job cannot imitate or reach."""
     service, pod = f"{wanted.name}.{namespace}.svc", f"{wanted.name}-{wanted.pods}"
+    # The client's own advice is about settings that the chart controls.
+    cause = str(error).partition(" -> ")[0]
     if _has_address(f"{pod}.{service}"):
-        return [f"pod {pod} may hold replicas, and the cluster cannot be checked: {error} -> keep brokers.count"]
+        return [f"pod {pod} may hold replicas, and the cluster cannot be checked: {cause} -> keep brokers.count"]
     if wanted.allows_outage:
-        print(f"nothing was checked, and jobs.allowOutage accepts that: {error}")
+        print(f"nothing was checked, and jobs.allowOutage accepts that: {cause}")
         return []
     if not _has_address(service):
         # Argo CD also runs this job before the installation.
@@ -143,7 +145,7 @@ def _unchecked_objections(wanted: Wanted, namespace: str, error: KafkaError | Co
         return []
     fix = "correct the secrets" if isinstance(error, ConfigError | AuthenticationError) else "bring the pods back first"
     return [
-        f"the cluster cannot be checked: {error} -> {fix}, {_OVERRIDE}. A rolling update cannot turn TLS or "
+        f"the cluster cannot be checked: {cause} -> {fix}, {_OVERRIDE}. A rolling update cannot turn TLS or "
         "authentication on or off: for that, run helm uninstall and install again, which keeps the volumes"
     ]
 

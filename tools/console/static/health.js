@@ -47,7 +47,7 @@ export function healthSummary(status) {
   return (
     outageNotice(status) ||
     h(
-      "div",
+      "div.health",
       { role: "status", "data-key": "health" },
       h("p.summary", { class: toneOf(verdict) }, title),
       remarks.length > 0 && problemList(remarks),

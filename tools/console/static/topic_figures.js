@@ -45,7 +45,7 @@ function largestLag(list) {
   if (!list) return ["–"];
   const isWhole = groupWarnings(list).length === 0;
   const [first] = list.groups;
-  if (!first) return isWhole ? ["–", "no groups"] : ["unknown", "some groups could not be read"];
+  if (!first) return isWhole ? ["–", "not read by any group"] : ["unknown", "some groups could not be read"];
   const others = list.total > 1 && `, the largest of ${format.count(list.total, "group")}`;
   return [format.sum(first.lag, list.partial > 0 || !isWhole), [link("groups", first.group_id), others]];
 }
