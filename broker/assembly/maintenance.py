@@ -22,7 +22,7 @@ class MaintenanceParts:
         self._restarts = restarts
         self._segment_keeper = SegmentKeeper(logs.files, clock, self._deleted_segments_bytes_max)
         logs.files.deleted_segments.may_name_sizes = lambda: replicas.image.supports(V0_10.level)
-        self._erasures = ErasureExchange(
+        self.erasures = ErasureExchange(
             broker_id=config.node_id, files=logs.files, net=process.net, clock=clock, image=lambda: link.image
         )
         self.repair = LogRepair(
@@ -55,8 +55,8 @@ class MaintenanceParts:
     def tasks(self) -> Tasks:
         yield from self.repair.tasks()
         yield "deleted-segments", self._segment_keeper.run(lambda: self._process.storage.is_short_of_space)
-        yield "save-erasures", self._erasures.save()
-        yield "read-erasures", self._erasures.read_others()
+        yield "save-erasures", self.erasures.save()
+        yield "read-erasures", self.erasures.read_others()
         yield "moved-logs", retire_moved_logs(self._replicas, self.repair.copies, self._process.clock)
         yield "scrubber", self.scrubber.run()
         yield "full-disk", self._full_disk.run()

@@ -88,6 +88,7 @@ class ServiceParts:
             is_disk_hung=lambda: process.disk_watchdog.is_hung,
             repair=maintenance.repair,
             compact=maintenance.logs.compactor.request,
+            wait_for_erasures=maintenance.erasures.wait_until_saved,
             tiering=self.tiering,
             store_wait_ms=lambda: process.live.integer("remote.fetch.max.wait.ms"),
             host_clock=clock.host,

@@ -45,6 +45,9 @@ class ErasureExchange:
         for key, offset in parse_erasures(read_optional_file(self._disk, FILE, FILE_BYTES_MAX) or b""):
             erasures.add(key, offset)
         self._changed, self._reading_due = Wakeup(), Wakeup()
+        #: The sequence number up to which a write has been tried, and the requests that wait for the next write.
+        self._tried_sequence = erasures.sequence
+        self._waiters: list[Wakeup] = []
         erasures.on_change, erasures.ask_others = self._changed.set, self._read_soon
         net.serve_call(READ_ERASURES, self._serve)
 
@@ -52,13 +55,27 @@ class ErasureExchange:
         disk, has_failed = self._disk, False
         while True:
             await (self._clock.sleep_ms(INTERVAL_MS) if has_failed else self._changed.wait())
+            sequence = self._erasures.sequence
             try:
                 await disk.start(partial(_save, disk, self._erasures.after(0))).wait()
                 has_failed = False
             except OSError as error:
                 log.log(logging.DEBUG if has_failed else logging.WARNING, "%s is not written yet: %s", FILE, error)
                 has_failed = True
+            self._tried_sequence = sequence
+            for waiter in self._waiters:
+                waiter.set()
             await self._clock.sleep_ms(PAUSE_MS)
+
+    async def wait_until_saved(self, timeout_ms: int) -> None:
+        """Wait for a write of the present erasures. Its failure ends the wait too: a full disk needs deletions."""
+        sequence, deadline_ms, waiter = self._erasures.sequence, self._clock.now_ms() + timeout_ms, Wakeup()
+        self._waiters.append(waiter)
+        try:
+            while self._tried_sequence < sequence and (left_ms := deadline_ms - self._clock.now_ms()) > 0:
+                await waiter.wait_at_most(self._clock, left_ms)
+        finally:
+            self._waiters.remove(waiter)
 
     async def read_others(self) -> None:
         while True:

@@ -20,7 +20,6 @@ from client.admin.admin import ConfigChange, ConfigResource, ResourceType
 from client.consumer.consumer import Consumer
 from client.producer.producer import Producer
 from cluster.ids import TopicPartition
-from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.sim.tiered_cluster import TieredCluster, values
 from tools.backup.calls import BackupAdmin
 
@@ -216,10 +215,9 @@ def test_undo_restores_no_record_that_was_erased_just_before_its_leader_died(tmp
     erase_and_kill_the_leader(tmp_path, monkeypatch, 0.5, check)
 
 
-@known_fault
 def test_an_erasure_is_stored_before_it_is_acknowledged(tmp_path, monkeypatch):
     async def check(lab, restore, live, dead):
         await restore([*live, dead], "t", "", "new")
-        assert await lab.read(TopicPartition("new", 0)) == values(range(5, 10)), KNOWN_FAULT
+        assert await lab.read(TopicPartition("new", 0)) == values(range(5, 10))
 
     erase_and_kill_the_leader(tmp_path, monkeypatch, 0, check)

@@ -2,7 +2,8 @@
 
 Versions 0-2. Offset -1 means the high watermark, which is also the upper limit (KIP-107). The leader's log start offset
 moves at once, and followers learn it with the next replication frame. Internal topics, and topics that are only
-compacted, are rejected. For a tiered partition, the response waits until the controller has committed the offset.
+compacted, are rejected. The response waits until this broker has stored the offset, so that no undo restores the
+records. For a tiered partition, it also waits until the controller has committed the offset.
 
 With tagged fields of ours, a client instead gives up damaged offsets of the replica on this broker, for any topic.
 Other tagged fields have that replica compacted now, or allow the deletion in a compacted topic.
@@ -10,6 +11,8 @@ Other tagged fields have that replica compacted now, or allow the deletion in a 
 Differs from Kafka: the response does not wait for the followers. A new leader that has not learned the offset yet may
 still serve the deleted records, which a client cannot distinguish from a late response.
 """
+
+from collections.abc import Awaitable, Callable
 
 from broker.log.config import CleanupPolicy
 from broker.maintenance.compactor import RequestCompaction
@@ -35,12 +38,23 @@ from cluster.wire.messages.topics import (
 
 #: The log start offsets of tiered partitions that are still to be committed, each with its result.
 _Due = list[tuple[RemoteLogAlteration, DeleteRecordsPartitionResult]]
+#: A slow disk must not make the client time out, because the records are already deleted.
+_SAVE_WAIT_MS_MAX = 2000
+#: Takes a timeout in ms.
+WaitForErasures = Callable[[int], Awaitable[None]]
 
 
 class DeleteRecordsApi:
     def __init__(
-        self, *, replicas: ReplicaLookup, repair: LogRepair | None, commits: Commits, compact: RequestCompaction | None
+        self,
+        *,
+        replicas: ReplicaLookup,
+        repair: LogRepair | None,
+        commits: Commits,
+        compact: RequestCompaction | None,
+        wait_for_erasures: WaitForErasures | None,
     ) -> None:
+        self._wait_for_erasures = wait_for_erasures
         self._compact = compact
         self._commits = commits
         self._repair = repair
@@ -59,10 +73,12 @@ class DeleteRecordsApi:
                 for topic in request.topics
             ]
         )
-        return self._commit(due, response, request.timeout_ms) if due else response
+        return self._commit(due, response, request.timeout_ms) if due or self._wait_for_erasures else response
 
     async def _commit(self, due: _Due, response: DeleteRecordsResponse, timeout_ms: int) -> DeleteRecordsResponse:
-        errors = await self._commits.commit_all([item for item, _ in due], timeout_ms)
+        if self._wait_for_erasures is not None:
+            await self._wait_for_erasures(min(timeout_ms, _SAVE_WAIT_MS_MAX))
+        errors = await self._commits.commit_all([item for item, _ in due], timeout_ms) if due else []
         for (_, result), error in zip(due, errors, strict=True):
             if error is not None:
                 result.low_watermark, result.error_code = -1, error.code
