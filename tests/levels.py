@@ -69,6 +69,8 @@ _LONG_STORIES = _in(
     test_differing_nodes.py::test_one_wrong_value_does_no_harm test_setting_ranges.py
     test_backups.py::test_a_fault_that_is_planted_in_the_backup_is_found
     test_registries.py::test_a_fault_that_is_planted_in_the_registry_is_found
+    test_console_figures.py::test_a_bug_that_is_planted_in_the_lists_is_found
+    test_search_and_replay.py::test_a_search_that_ends_at_an_empty_poll_is_found
     test_quorum_storms.py::test_storms_make_voters_of_the_unmodified_library_apply_different_commands""",
 )
 _OLDER_UPGRADES = tuple(
@@ -79,7 +81,7 @@ _OLDER_UPGRADES = tuple(
 _MAIN_E2E = _in(
     "e2e",
     """test_slow_nodes.py test_upgrade.py test_every_file.py test_certificate_renewal.py test_shared_quota.py
-    test_features_together.py::test_all_features test_format9.py test_generated_stubs.py
+    test_features_together.py::test_all_features test_format9.py test_format10.py test_generated_stubs.py
     test_several_brokers.py::test_a_dead_or_unmounted_disk_stops_only_its_own_roles_until_it_is_back_or_replaced
     test_store_and_backup.py::test_a_restore_names_missing_records
     test_failover.py::test_a_paused_leader_acknowledges_nothing_and_truncates_its_divergent_log

@@ -1,4 +1,4 @@
-"""The last release judges this one: its tests, manual and examples run unchanged against the present source."""
+"""The last release checks this one: its tests, manual and examples run unchanged against the present source."""
 
 import os
 import subprocess
@@ -19,40 +19,36 @@ FILES = """
     e2e/test_undo e2e/test_verify e2e/test_backup e2e/test_salvage e2e/test_balance e2e/test_automatic_balancing
     e2e/test_acls e2e/test_console_access
 """
-#: Output that the release's pages show, and its present wording. Each has a row in docs/upgrading.md.
-REWORDED = {"docs/lost-records.md": ("the witness is", "the tracked input is")}
-#: Tests of behaviour that has ended, and the start of its row in docs/upgrading.md.
-ENDED = {
-    "e2e/test_client_applications.py::test_a_program_that_gets_a_signal_has_copied_all_that_it_commits[service": (
-        "a worker gets its records from a helper task, and is cancelled"
-    )
-}
+#: An example of 0.10.0 that lost records on 0.11.0, whose own tests therefore have another version of it.
+SERVICE_OF_0_10 = "e2e/test_client_applications.py::test_a_program_that_gets_a_signal_has_copied_all_that_it_commits"
 
 
-def test_each_difference_is_in_the_upgrade_guide():
-    guide = (ROOT / "docs/upgrading.md").read_text()
-    for text in (*ENDED.values(), *(former for former, _ in REWORDED.values())):
-        assert text in guide
-
-
-@pytest.fixture(scope="module")
-def checkout(tmp_path_factory):
+def checkout_of(release, directory):
     """The release's tests and pages, with links to all other files of this checkout."""
-    directory = tmp_path_factory.mktemp("checkout")
-    unpack(LAST_RELEASE, directory, "tests", "docs", "examples", "README.md", "pyproject.toml")
-    for page, (former, present) in REWORDED.items():
-        (directory / page).write_text((directory / page).read_text().replace(former, present))
+    unpack(release, directory, "tests", "docs", "examples", "README.md", "pyproject.toml")
     for path in ROOT.iterdir():
         if not (directory / path.name).exists():
             (directory / path.name).symlink_to(path)
     return directory
 
 
-@pytest.mark.parametrize("file", FILES.split())
-def test_the_tests_of_the_last_release_pass(checkout, tmp_path_factory, file):
+def run_tests(checkout, scratch, *selection):
     environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
-    command = [sys.executable, "-m", "pytest", f"--basetemp={tmp_path_factory.mktemp('run')}", f"tests/{file}.py"]
-    command += [f"--deselect=tests/{test}" for test in ENDED]
+    command = [sys.executable, "-m", "pytest", f"--basetemp={scratch}", *selection]
     done = subprocess.run(command, cwd=checkout, env=environment, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
     assert "skipped" not in done.stdout.splitlines()[-1], done.stdout
+
+
+@pytest.fixture(scope="module")
+def checkout(tmp_path_factory):
+    return checkout_of(LAST_RELEASE, tmp_path_factory.mktemp("checkout"))
+
+
+@pytest.mark.parametrize("file", FILES.split())
+def test_the_tests_of_the_last_release_pass(checkout, tmp_path_factory, file):
+    run_tests(checkout, tmp_path_factory.mktemp("run"), f"tests/{file}.py")
+
+
+def test_the_fastapi_service_of_0_10_loses_no_record(tmp_path):
+    run_tests(checkout_of("73d47057", tmp_path / "checkout"), tmp_path / "run", f"tests/{SERVICE_OF_0_10}", "-kservice")
