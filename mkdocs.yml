@@ -58,7 +58,7 @@ nav:
       - docs/disaster-recovery.md
       - docs/migrating.md
       - docs/upgrading.md
-      - docs/upgrading-before-0-7.md
+      - docs/upgrading-before-0-10.md
       - docs/performance.md
       - docs/limits.md
   - Troubleshooting:
@@ -74,6 +74,7 @@ nav:
       - docs/cli.md
       - docs/settings.md
       - docs/client-reference.md
+      - docs/implicit-commits.md
       - docs/protocol.md
       - docs/unsupported.md
       - docs/grades.md
