@@ -28,7 +28,7 @@ from client.schemas.format import LEVELS
     metavar="NAME",
     help="Serve browsers also under this host name. May be repeated.",
 )
-@click.option("--allow-anonymous", is_flag=True, help="Ask for no login, although the cluster has users.")
+@click.option("--allow-anonymous", is_flag=True, help="Disable authentication, even if the cluster has users.")
 @click.option("--socket", "descriptor", type=int, hidden=True, help="A listening socket that `up` passes on.")
 @target_options
 def registry(
@@ -44,8 +44,8 @@ def registry(
 ) -> None:
     """Serve a schema registry with Confluent's REST API for any Kafka-compatible cluster, until Ctrl-C.
 
-    Several registries may serve one topic at once. The first change creates the topic. If the client settings have a
-    login, requests need that of one of the cluster's users.
+    Several registries may serve one topic at once. The first change creates the topic. If the client settings use
+    SASL, each request needs the credentials of a cluster user.
 
     \b
       blumfeld registry -b kafka:9092

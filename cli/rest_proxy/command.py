@@ -36,9 +36,9 @@ from tools.registry_target import RegistryTarget
     show_default=True,
     help="Whether a read names a Protobuf field orderId (json), order_id (schema), or in both ways.",
 )
-@click.option("--allow-anonymous", is_flag=True, help="Ask for no login, and use that of the client settings.")
+@click.option("--allow-anonymous", is_flag=True, help="Disable authentication, and use the proxy's own credentials.")
 @click.option("--allow-topic-creation", is_flag=True, help="Let callers create topics with POST /v3/clusters/C/topics.")
-@click.option("--registry-logins", is_flag=True, help="Log in to an HTTPS registry as the caller, as to the cluster.")
+@click.option("--registry-logins", is_flag=True, help="Forward the caller's credentials to an HTTPS registry.")
 @click.option("--socket", "descriptor", type=int, hidden=True, help="A listening socket that `up` passes on.")
 @target_options
 @registry_options
@@ -57,7 +57,7 @@ def rest_proxy(
 ) -> None:
     """Produce and consume over HTTP, with the API of Confluent's REST proxy, for any Kafka-compatible cluster.
 
-    If the client settings use SASL, each request needs the login of one of the cluster's users, and runs as that user.
+    If the client settings use SASL, each request needs the credentials of a cluster user, and runs as that user.
     Ctrl-C stops the proxy.
 
     \b

@@ -20,8 +20,8 @@ _NUMBER = click.IntRange(1, 2**31 - 1)
 def schema() -> None:
     """Manage the schemas of any registry with Confluent's API.
 
-    A subject is a series of schema versions. The schemas of a topic's values are in the subject TOPIC-value. For a
-    login, set SCHEMA_REGISTRY_BASIC_AUTH_USER_INFO to USER:PASSWORD.
+    A subject is a series of schema versions. The schemas of a topic's values are in the subject TOPIC-value. For
+    authentication, set SCHEMA_REGISTRY_BASIC_AUTH_USER_INFO to USER:PASSWORD.
     """
 
 
