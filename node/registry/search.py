@@ -3,8 +3,7 @@
 New ways to match come after the older ones, so a request that has found a version keeps finding that version.
 """
 
-from collections.abc import Callable
-from itertools import product
+from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from client.schemas.format import Schema
@@ -25,21 +24,9 @@ class Sought(NamedTuple):
 
 def find(sought: Sought, entries: list[Entry], parse: Callable[[Content], Schema], leniency: Leniency) -> Entry | None:
     """Return the last of `entries` that is this schema, if need be in another spelling."""
-    content, former = sought.content, sought.former
-    annotations = _annotations(content)
-    similar = [entry for entry in reversed(entries) if _annotations(entry.content) == annotations]
-    for each, entry in product((former, content), similar):
-        if (entry.content.text, entry.content.references) == (each.text, each.references):
-            return entry
-    others = [entry for entry in similar if content.references in ((), entry.content.references)]
-    matches = respellings(former, others, parse, leniency)
-    if content.schema_type == "AVRO" and leniency.normalize:
-        # Two versions may differ only in what earlier releases did not normalize.
-        return min(
-            matches, key=lambda it: parse(it.content).normalized(sorts_values=False) != former.text, default=None
-        )
-    found = next(matches, None)
-    return found or (None if content == former else next(respellings(content, others, parse, leniency), None))
+    return _find_former(sought, entries, parse, leniency) or next(
+        _matches(sought.content, entries, parse, leniency), None
+    )
 
 
 def find_leniently(
@@ -49,6 +36,9 @@ def find_leniently(
 
     In Protobuf, the version may have other message indexes.
     """
+    for each in forms:
+        if each.content.schema_type == "AVRO" and (entry := _find_former(each, entries, parse, Leniency(normalize))):
+            return entry, each
     attempts = [(each, Leniency(normalize)) for each in forms]
     for each in forms:
         if each.content.schema_type == "AVRO":
@@ -62,6 +52,29 @@ def find_leniently(
             if entry := find(sought, entries, parse, leniency._replace(ignore_indexes=ignore_indexes)):
                 return entry, sought
     return None
+
+
+def _find_former(
+    sought: Sought, entries: list[Entry], parse: Callable[[Content], Schema], leniency: Leniency
+) -> Entry | None:
+    """Return the version that releases up to 0.11 found."""
+    former = sought.former
+    matches = _matches(former, entries, parse, leniency)
+    if former.schema_type == "AVRO" and leniency.normalize:
+        # Two versions may differ only in what those releases did not normalize.
+        matches = (it for it in matches if parse(it.content).normalized(sorts_values=False) == former.text)
+    return next(matches, None)
+
+
+def _matches(
+    content: Content, entries: list[Entry], parse: Callable[[Content], Schema], leniency: Leniency
+) -> Iterator[Entry]:
+    """Yield the versions with this very text, and then those with any spelling of it, each from the last one."""
+    annotations = _annotations(content)
+    similar = [entry for entry in reversed(entries) if _annotations(entry.content) == annotations]
+    yield from (it for it in similar if (it.content.text, it.content.references) == (content.text, content.references))
+    others = [entry for entry in similar if content.references in ((), entry.content.references)]
+    yield from respellings(content, others, parse, leniency)
 
 
 def _annotations(content: Content) -> tuple[str, Json | None, Json | None]:

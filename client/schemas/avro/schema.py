@@ -78,7 +78,9 @@ def _words(node: Any) -> Iterator[str]:
         case {"type": "enum", "symbols": symbols}:
             yield from symbols
         case {"type": "record" | "error", "fields": fields}:
-            yield from (json.dumps(each["doc"]) for each in (node, *fields) if isinstance(each.get("doc"), str))
+            # Normalization drops a record's empty doc.
+            docs = (each.get("doc") for each in (node, *fields))
+            yield from (json.dumps(doc) for doc in docs if doc and isinstance(doc, str))
             for field in fields:
                 yield field["name"]
                 yield from _words(field["type"])

@@ -3,6 +3,7 @@
 import gc
 import json
 import weakref
+from itertools import product
 
 import pytest
 
@@ -274,6 +275,27 @@ def test_avro_texts_that_earlier_releases_normalized_keep_their_ids_and_versions
         for path in ("s", "s/versions", f"new-{id}/versions"):
             assert call(f"POST /subjects/{path}?normalize=true", schema=text.replace(",", ", "))["id"] == id
     assert call("GET /subjects/s/versions") == [1, 2, 3]
+
+
+@pytest.mark.parametrize("step", [1, -1])
+def test_a_respelling_that_earlier_releases_found_precedes_the_newly_normalized_text(call, step):
+    field = '{"type":"record","name":"A","fields":[{"name":"a","type":"double","default":%s,%s}]}'
+    texts = [field % ("0", '"q":1,"p":2'), field % ("0.0", '"p":2,"q":1')]
+    ids = {text: call("POST /subjects/s/versions", schema=text)["id"] for text in texts[::step]}
+    for text, path in product(texts, ("s", "s/versions")):
+        assert call(f"POST /subjects/{path}?normalize=true", schema=text)["id"] == ids[text]
+
+
+def test_a_lookup_prefers_inherited_metadata_to_a_newly_normalized_default(call):
+    field = '{"type":"record","name":"A","fields":[{"name":"a","type":"double","default":%s}]}'
+    call("POST /subjects/s/versions", schema=field % "0.0")
+    call("POST /subjects/s/versions", schema=field % "0", metadata=properties(a="b"))
+    assert call("POST /subjects/s?normalize=true", schema=field % "0")["version"] == 2
+
+
+def test_normalization_ignores_the_empty_doc_of_a_record(call):
+    call("POST /subjects/s/versions", schema='{"type":"record","name":"A","doc":"","fields":[]}')
+    assert call("POST /subjects/s?normalize=true", schema='{"type":"record","name":"A","fields":[]}')["id"] == 1
 
 
 def test_an_avro_schema_with_its_import_inline_is_found(call):
