@@ -73,7 +73,7 @@ async def activity(session: Session, arguments: Arguments) -> dict[str, Any]:
     """Return the size in records, the newest timestamp and the retention of the topics in `names`, a comma list.
 
     `records_max` is an upper bound, as no request counts the offsets that compaction and transactions leave without a
-    record. If it is None, `uncounted` has the reason.
+    record. If it is None, `uncounted` has the reason. `untimed` skips the timestamp, which may need the object store.
     """
     admin, names = await session.reachable_admin(), set(arguments.text("names").split(",")[:_ACTIVE_TOPICS_MAX])
     snapshot = session.monitor.snapshot
@@ -89,7 +89,8 @@ async def activity(session: Session, arguments: Arguments) -> dict[str, Any]:
             counted.append(topic)
             partition_count += len(topic.partitions)
     ranges = await read_ranges(admin, counted, _OFFSETS_TIMEOUT_MS)
-    newest = await admin.list_offsets(dict.fromkeys(ranges.starts, MAX_TIMESTAMP), timeout_ms=_OFFSETS_TIMEOUT_MS)
+    timed = () if arguments.flag("untimed") else ranges.starts
+    newest = await admin.list_offsets(dict.fromkeys(timed, MAX_TIMESTAMP), timeout_ms=_OFFSETS_TIMEOUT_MS)
     resources = [ConfigResource(ResourceType.TOPIC, topic.name) for topic in listed]
     configs = await admin.describe_configs(resources, names=_RETENTION_KEYS)
     topics = []

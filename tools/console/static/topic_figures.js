@@ -71,12 +71,7 @@ export function topicSummary(signal, name) {
       h(
         "dl.stats.compact",
         stat("Size", format.bytes(topic?.size_bytes), null, ["of one replica", remote]),
-        stat(
-          "Records, at most",
-          recordCount(activity),
-          null,
-          (activity?.newest_ms ?? -1) >= 0 && ["last write ", lastWrite(activity)],
-        ),
+        stat("Records, at most", recordCount(activity)),
         stat("Retention", retention(activity)),
         stat(
           "Replication",
@@ -91,7 +86,7 @@ export function topicSummary(signal, name) {
 
   render();
   follow("topic", "topics", { name }, ({ topics }) => topics[0]);
-  follow("activity", "topics/activity", { names: name }, ({ topics }) => topics[0]);
+  follow("activity", "topics/activity", { names: name, untimed: true }, ({ topics }) => topics[0]);
   follow("groups", "groups", { topic: name, sort: "Lag", descending: true }, (list) => list);
   return element;
 }
