@@ -70,12 +70,14 @@ class Job:
         cut_short = [self.skip_a_bad_record, self.collect_for_a_time]
         steps = self.rng.sample([*cut_short, self.take, self.share, self.delegate], 2)
         self.consumer.subscribe("in")
+        was_cut_short = False
         while not self.is_done:
             await (step := self.rng.choice(steps))()
+            was_cut_short |= step in cut_short
         if self.site.chance(0.3):
             await self.catch_the_error_of_a_child()
         # `close` and `commit()` would leave out the records of a task that was interrupted, or seems so.
-        if step in cut_short or asyncio.current_task().cancelling():
+        if was_cut_short or asyncio.current_task().cancelling():
             await self.consumer.commit(self.consumer.consumed())
         elif not self.is_automatic:
             await self.consumer.commit(self.consumer.consumed() if self.site.chance(0.5) else None)
