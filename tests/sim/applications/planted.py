@@ -13,7 +13,7 @@ from client.consumer.last_records import LastRecords
 from client.consumer.pending_commits import PendingCommits
 from client.consumer.progress import Progress
 from client.consumer.ready_records import ReadyRecords
-from client.consumer.workers import raised
+from client.consumer.workers import Worker, raised
 from client.group.reconciled import ConsumerProtocolMembership
 from client.group.session import GroupSession
 from client.network.background import Job
@@ -66,7 +66,7 @@ FAULTS = {
         Fault("a cancelled job stays dead", Job.start, " and not self._task.done()", ""),
     ],
     "readers": [
-        Fault("a cancelled worker is done", LastRecords.on_end, "is_other and state is State.INTERRUPTED", "False"),
+        Fault("a cancelled worker is done", Worker.state.fget, "return State.INTERRUPTED", "return State.ENDED"),
         Fault("close overlooks an exception", LastRecords.on_end, "has_failed = ", "has_failed = False and "),
         Fault("unmarked records are committed", Consumer._default_commit, "commit_stored", "commit_returned"),
         Fault("a rewind stays in place", Consumer.rewind, "self._progress.rewind()", "pass"),
