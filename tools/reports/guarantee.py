@@ -63,6 +63,9 @@ class Durability:
         if min_isr == 1:
             return "acks=all may wait only for the leader, and lose records with its disk"
         parts = [f"acks=all survives the loss of {count(min_isr - 1, 'disk')}"]
+        if self.controllers is not None and self.controllers.tolerated_failures < min_isr - 1:
+            lost = count(self.controllers.tolerated_failures + 1, "controller's disk", "controllers' disks")
+            parts.append(f"the loss of {lost} needs a salvage")
         parts += ["replicas share one machine"] * bool(self.replicas_together)
         parts += ["an unclean election may lose records"] * self.unclean_elections
         return "; ".join(parts)

@@ -185,3 +185,12 @@ def test_a_timeout_in_a_stopped_local_cluster_advises_a_start_and_leaves_the_out
     (tmp_path / "cluster.json").write_text('{"nodes": [{"id": 1}]}')
     message = describe_error(failure(ErrorCode.REQUEST_TIMED_OUT, "orders", "no controller responded"), tmp_path)
     assert message.endswith(f"blumfeld up --dir {tmp_path} --detach; a requested change may have taken effect")
+
+
+def test_the_summary_mentions_a_disk_loss_that_the_controllers_do_not_survive():
+    def summary(*ids):
+        controllers = Controllers(ids=ids, combined=len(ids))
+        return Durability(replication_factor=3, min_insync_replicas=2, controllers=controllers).summary()
+
+    assert summary(1, 2, 3) == "acks=all survives the loss of 1 disk"
+    assert summary(1).endswith("the loss of 1 controller's disk needs a salvage")
