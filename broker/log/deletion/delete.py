@@ -29,7 +29,8 @@ from cluster.storage import free_files
 #: A replica cannot tell whether a former leader has acknowledged the records above the high watermark.
 _NORMAL_DIVERGENCE: Final = (
     ". This is normal after a change of leader: the offsets are above this replica's high watermark, and producers "
-    "send unacknowledged records again. Acknowledged records are lost only with acks=1 or an unclean election"
+    "send unacknowledged records again. But the offsets may hold acknowledged records if producers use acks=1, after "
+    "an unclean election, or if the new leader has lost data"
 )
 
 
