@@ -58,7 +58,7 @@ _SECTIONS = {
         "quota": "Set and list client quotas.",
     },
     "Copies and recovery": {
-        "backup": "Copy a running cluster into a folder.",
+        "backup": "Copy a running cluster into a directory.",
         "restore": "Restore a backup into a new cluster.",
         "store": "Check an object store; list the objects that are needed.",
         "mirror": "Copy and follow any Kafka with every offset kept.",

@@ -21,7 +21,7 @@ class _FolderOrUrl(click.Path):
 @click.option("--topic", multiple=True, metavar="PATTERN", help="Topics to copy, such as 'orders-*'.  [default: all]")
 @click.option("--exclude-topic", multiple=True, metavar="PATTERN", help="Topics to leave out.")
 @click.option(
-    "--skip-tiered", is_flag=True, help="Leave out the topics that `restore URL` brings from the object store."
+    "--skip-tiered", is_flag=True, help="Leave out the topics that `restore URL` restores from the object store."
 )
 @click.option("--full", is_flag=True, help="Copy everything again, which replaces corrupt files.")
 @click.option(

@@ -26,7 +26,7 @@ _SIGNAL_POLL_S = 0.05
     show_default=True,
     callback=parse_duration,
     metavar="DURATION",
-    help="How long to inject faults.",
+    help="How long to inject failures.",
 )
 @click.option(
     "--interval",
@@ -35,7 +35,7 @@ _SIGNAL_POLL_S = 0.05
     show_default=True,
     callback=parse_duration,
     metavar="DURATION",
-    help="Average length of a round; its faults last for about half of it.",
+    help="Average length of a round; its failures last for about half of it.",
 )
 @click.option(
     "--fault",
@@ -44,7 +44,7 @@ _SIGNAL_POLL_S = 0.05
     type=click.Choice(list(REMEDIES)),
     default=("kill", "pause", "cut"),
     show_default=True,
-    help="A kind of fault; may be repeated.",
+    help="A kind of failure to inject; may be repeated.",
 )
 @click.option("--nodes", "nodes_max", type=click.IntRange(1), help="Nodes that fail at once.  [default: a minority]")
 @click.option("--seed", type=click.IntRange(0), help="The same seed gives the same schedule.  [default: random]")
@@ -53,8 +53,8 @@ def chaos(
 ) -> None:
     """Kill, pause and cut off nodes of a local cluster on a random schedule.
 
-    Every fault is undone before the next round, and also after Ctrl-C. Run `blumfeld verify` or your own application
-    at the same time.
+    Every failure is undone before the next round, and also after Ctrl-C. Run `blumfeld verify` or your own
+    application at the same time.
 
     \b
       blumfeld chaos --dir lab --duration 1m & blumfeld verify --dir lab --duration 1m

@@ -60,7 +60,7 @@ def status(wait: bool, style: str, target: Target) -> None:
 def balance(throttle: int, dry_run: bool, target: Target) -> None:
     """Spread replicas and leaders evenly over brokers, machines and racks, by count and size.
 
-    Shows the plan and carries it out. After an interruption, run it again to continue. In the end it removes all
+    Shows the plan and executes it. After an interruption, run it again to continue. Finally, it removes all
     replication throttles that no running move uses.
 
     \b
@@ -124,14 +124,15 @@ def give_up(brokers: tuple[int, ...], dry_run: bool, target: Target) -> None:
 
 
 @cluster.command("give-up-history")
-@click.option("-y", "--yes", is_flag=True, help="Do not ask in a terminal.")
+@click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation.")
 @target_options
 def give_up_history(yes: bool, target: Target) -> None:
-    """Give up what another history has written to the object store.
+    """Discard what a diverged history has written to the object store.
 
-    The store has another history after a return to disk snapshots, or after a copy of the disks has used it. Stop any
-    copy first. The other history's records are then deleted permanently, even if a restored cluster still reads them.
-    To keep that history instead of this cluster's, use `blumfeld restore URL --allow-missing` with a new cluster.
+    The store's history diverges after the cluster is restored from disk snapshots, or after a copy of the disks has
+    used the store. Stop any copy first. The other history's records are then deleted permanently, even if a restored
+    cluster still reads them. To keep that history instead of this cluster's, use `blumfeld restore URL
+    --allow-missing` with a new cluster.
 
     \b
       blumfeld cluster give-up-history

@@ -28,7 +28,7 @@ _LOOPBACK_BY_WILDCARD = {"0.0.0.0": "127.0.0.1", "::": "::1"}
     multiple=True,
     callback=parse_assignments,
     metavar="NAME=SOURCE",
-    help="A further cluster: HOST:PORT, a file of client settings, or a local cluster's directory; may be repeated.",
+    help="Another cluster: HOST:PORT, a file of client settings, or a local cluster's directory; may be repeated.",
 )
 @click.option(
     "--read-only-cluster", "read_only_names", multiple=True, metavar="NAME", help="As --read-only, for this cluster."
@@ -49,10 +49,10 @@ def console(
 ) -> None:
     """Serve a live web page for any Kafka-compatible cluster, until Ctrl-C.
 
-    The page has the rights of the client settings given here. If they include a login, or --host is not a loopback
-    address, it needs a token: BLUMFELD_CONSOLE_TOKEN, or else a random one that is part of the printed address. With
-    --dir, the page can also kill, pause and cut off nodes, and add faults of requests. The client settings and the
-    registry's options are for the first cluster only.
+    The page has the permissions of the client settings given here. If these include credentials, or --host is not a
+    loopback address, the page needs a token: BLUMFELD_CONSOLE_TOKEN, or else a random one that is part of the printed
+    address. With --dir, the page can also kill, pause and cut off nodes, and inject failures into requests. The client
+    settings and the registry's options apply only to the first cluster.
 
     \b
       blumfeld console -b kafka:9092

@@ -11,11 +11,16 @@ from cli.options import HELP_OPTIONS, Target, format_option, target_options
 @click.option(
     "--at",
     metavar="TIME",
-    help="Show who led at this time, and the changes up to it: 14:02, 14:02:30, 2026-03-01T14:02:00, or 10m for ten "
-    "minutes ago.",
+    help="Show the leaders at this time, and the changes up to it: 14:02, 14:02:30, 2026-03-01T14:02:00, or 10m for "
+    "ten minutes ago.",
 )
 @click.option(
-    "-n", "--limit", type=click.IntRange(1, 5000), default=50, show_default=True, help="Show this many newest changes."
+    "-n",
+    "--limit",
+    type=click.IntRange(1, 5000),
+    default=50,
+    show_default=True,
+    help="Show only this many recent changes.",
 )
 @format_option("text", "json")
 @target_options

@@ -103,7 +103,8 @@ def mirror(
     """Copy a running Kafka or Blumfeld into this cluster with every offset kept, and follow it until stopped.
 
     Topics, records, configs, group offsets, ACLs and quotas are copied; the source is only read. The topics are
-    read-only until --switch. Another run goes on where the last one ended. Patterns have * and ?, and may be repeated.
+    read-only until --switch. A new run continues where the last one ended. Patterns may contain * and ?, and may be
+    repeated.
 
     \b
       blumfeld mirror --from kafka-1:9092 -b new-1:9092 --dry-run

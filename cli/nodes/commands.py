@@ -17,7 +17,7 @@ from tools.local_cluster import shell_path
 F = TypeVar("F", bound=Callable[..., Any])
 
 SET_HELP = "A key of server.properties, as key=value; may be repeated. Not for secrets: `ps` shows it."
-FAULTS_HELP = "Start a proxy for clients, whose faults `blumfeld fault` controls."
+FAULTS_HELP = "Start a fault injection proxy for clients; see `blumfeld fault`."
 PATH = click.Path(path_type=Path)
 
 
@@ -295,7 +295,7 @@ def down(directory: Path, purge: bool, yes: bool) -> None:
 @click.option("-f", "--follow", is_flag=True, help="Keep printing new lines, until Ctrl-C.")
 @directory_option
 def logs(node_id: int | None, follow: bool, directory: Path) -> None:
-    """Print the log of one node of a local cluster, or the logs of all nodes in the order of their times.
+    """Print the log of one node of a local cluster, or the logs of all nodes merged by timestamp.
 
     \b
       blumfeld logs 2

@@ -30,7 +30,7 @@ def status(style: str, target: Target) -> None:
 def add(controller: int, listener: str | None, target: Target) -> None:
     """Make CONTROLLER a voter, once it has caught up.
 
-    Start it first, with the present controllers in controller.quorum.bootstrap.servers.
+    Start it first, with the current controllers in controller.quorum.bootstrap.servers.
 
     \b
       blumfeld quorum add 4

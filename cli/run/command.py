@@ -54,7 +54,7 @@ class _ClusterStartFailed(click.ClickException):
     metavar="SHELL",
     help="Instead of --input: calls COMMAND for each id on its standard input, and prints the accepted ids.",
 )
-@click.option("--every-input", is_flag=True, help="An input without an output is lost, even without a fault.")
+@click.option("--every-input", is_flag=True, help="Count every input without an output as lost, even in the baseline.")
 @click.option("--exactly-once", is_flag=True, help="Duplicated records also fail the test.")
 @click.option(
     "--id-field",
@@ -68,7 +68,7 @@ class _ClusterStartFailed(click.ClickException):
     "ignored_fields",
     multiple=True,
     metavar="PATH",
-    help="This field of the outputs may change after a fault; may be repeated.",
+    help="An output field that may differ after an injected failure; may be repeated.",
 )
 @click.option("--totals", is_flag=True, help="Outputs are growing counts or sums: compare the last one of each key.")
 @click.option("--check", metavar="SHELL", help="Prints a line for each record that COMMAND has stored outside Kafka.")
@@ -78,11 +78,11 @@ class _ClusterStartFailed(click.ClickException):
     "sinks",
     multiple=True,
     metavar="VARIABLE[=URL]",
-    help="Faults also hit the database or API whose address COMMAND takes from VARIABLE; may be repeated.",
+    help="Also inject failures into the database or API whose address is in VARIABLE; may be repeated.",
 )
 @click.option("--two-instances", is_flag=True, help="COMMAND can run twice at once, as the scenario frozen needs.")
-@click.option("--scenario", "scenarios", multiple=True, metavar="NAME", help="Only this scenario; may be repeated.")
-@click.option("--skip", multiple=True, metavar="NAME", help="Not this scenario; may be repeated.")
+@click.option("--scenario", "scenarios", multiple=True, metavar="NAME", help="Run only this scenario; may be repeated.")
+@click.option("--skip", multiple=True, metavar="NAME", help="Skip this scenario; may be repeated.")
 @click.option(
     "--hold",
     "hold_ms",
@@ -106,7 +106,7 @@ class _ClusterStartFailed(click.ClickException):
     metavar="DURATION",
     default="60s",
     show_default=True,
-    help="For a start or another step.",
+    help="Maximum time for a start or another step.",
 )
 @click.option("--junit", type=click.Path(dir_okay=False, path_type=Path), help="Write the results as JUnit XML.")
 @click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
@@ -127,8 +127,8 @@ def run(
     Signals are forwarded to COMMAND, and its exit code is returned; 127 means that there is no
     such command, 125 that the cluster cannot start.
 
-    With --chaos, COMMAND runs without faults for a reference, and then with held writes, crashes and rebalances. The
-    exit code is 11 if it lost records, 12 if it duplicated some despite --exactly-once, and 13 if undecided.
+    With --chaos, COMMAND first runs without failures as a baseline, and then with held writes, crashes and rebalances.
+    The exit code is 11 if it lost records, 12 if it duplicated some despite --exactly-once, and 13 if undecided.
 
     \b
       blumfeld run -- npm test

@@ -87,7 +87,9 @@ def list_deleted(directories: tuple[Path, ...], target: Target) -> None:
 @click.option("--to", "new_topic", metavar="NAME", help="The new topic.  [default: TOPIC-restored]")
 @click.option("--id", "topic_id", default="", metavar="ID", help="The id from salvage list, if the name was reused.")
 @click.option(
-    "--skip-down-brokers", is_flag=True, help="Restore without the erasures that only a broker that is down knows of."
+    "--skip-down-brokers",
+    is_flag=True,
+    help="Restore without the erasures that are stored only on a broker that is down.",
 )
 @target_options
 def undo(
@@ -105,7 +107,7 @@ def undo(
 
     The command first prints its plan: the deleted offsets of each partition, the copy that has them, and the space
     needed. It fails unless the result equals the plan, and writes nothing that would displace set-aside segments.
-    If a broker is down and its directory is not named, it writes nothing and exits with 13.
+    If a broker is down and its directory is not given, it writes nothing and exits with 13.
 
     \b
       blumfeld salvage undo orders

@@ -36,7 +36,7 @@ def registry_options(command: F) -> F:
         "--registry-ca",
         type=click.Path(path_type=Path),
         metavar="FILE",
-        help="The authority of the registry's certificate, as PEM.",
+        help="The CA of the registry's certificate, as a PEM file.",
     )(with_registry)
     click.option(
         "--registry",

@@ -25,8 +25,10 @@ from cli.options import HELP_OPTIONS, Target, format_option, parse_duration, tar
 @click.option("--idempotence/--no-idempotence", default=None, help="[default: on with --acks all]")
 @click.option("--transactions", is_flag=True, help="Write ten records per transaction, and abort every fifth one.")
 @click.option("-t", "--topic", help="Write to this topic, and keep it.  [default: a temporary topic]")
-@click.option("-p", "--partitions", type=click.IntRange(1, 1000), default=3, show_default=True, help="Of a new topic.")
-@click.option("-r", "--replicas", type=click.IntRange(1, 99), help="Of a new topic.  [default: up to 3]")
+@click.option(
+    "-p", "--partitions", type=click.IntRange(1, 1000), default=3, show_default=True, help="Partitions of a new topic."
+)
+@click.option("-r", "--replicas", type=click.IntRange(1, 99), help="Replicas of a new topic.  [default: up to 3]")
 @click.option("--history", type=click.Path(dir_okay=False, path_type=Path), help="Save all operations as JSON lines.")
 @format_option("table", "json")
 @target_options
@@ -47,8 +49,8 @@ def verify(
 ) -> None:
     """Write numbered records to any Kafka-compatible cluster, read them back, and report what went wrong.
 
-    Cause faults while it runs, for example with `blumfeld chaos`. It reports lost, duplicated and reordered records,
-    the longest stall and the latencies. A temporary topic is kept only if something went wrong.
+    Inject failures while it runs, for example with `blumfeld chaos`. It reports lost, duplicated and reordered
+    records, the longest stall and the latencies. A temporary topic is kept only if something went wrong.
 
     Exits with 11 if an acknowledged record is lost, with 12 if another guarantee of the chosen settings is broken, and
     with 1 if there is no verdict.
