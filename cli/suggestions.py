@@ -8,7 +8,7 @@ import click
 _KCAT_OPTIONS = {
     ("consume", "-o"): "use --from, as in: --from beginning",
     ("consume", "-K"): r"use -f, as in: -f '%k:%s\n'",
-    ("produce", "-K"): "use -k, as in: -k ':'",
+    ("produce", "-K"): "use -k, as in: -k : for lines of the form KEY:VALUE",
 }
 
 
