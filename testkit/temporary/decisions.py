@@ -7,6 +7,7 @@ from datetime import datetime
 
 from client.admin.admin import Admin
 from client.admin.history import Decision
+from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.history import EVENTS_PER_QUERY_MAX
 from cluster.metadata.topic_names import INTERNAL_TOPICS
 from testkit.local.cluster import HOST, LocalCluster
@@ -17,6 +18,8 @@ _TIMEOUT_MS = 5000
 async def decisions(cluster: LocalCluster, since_ms: int) -> list[str]:
     """Return one line per change since the wall-clock time `since_ms`, oldest first. Raises KafkaError."""
     running = [node for node in cluster.nodes if node.pid is not None]
+    if not running:
+        raise KafkaError(ErrorCode.BROKER_NOT_AVAILABLE, "all nodes are down")
     async with Admin(bootstrap_servers=",".join(f"{HOST}:{node.port}" for node in running)) as admin:
         history = await admin.describe_history(limit=EVENTS_PER_QUERY_MAX, timeout_ms=_TIMEOUT_MS)
     return [
