@@ -225,7 +225,7 @@ def test_the_guarantee_follows_the_controllers_and_the_settings(fake: FakeCluste
     fake.topics["orders"].configs["unclean.leader.election.enable"] = "true"
     assert "An unclean election may lose" in run("topic", "describe", "orders").stdout
     created = run("topic", "create", "unsafe", "--config", "unclean.leader.election.enable=true").stdout
-    assert "1 disk; an unclean election may lose records; see" in created
+    assert "1 controller's disk needs a salvage; an unclean election may lose records; see" in created
 
 
 @pytest.mark.parametrize(("down", "copies"), [({3}, 3), ({2, 3}, 1)])
