@@ -107,13 +107,15 @@ def snapshots(lab):
     return roots
 
 
-def run_from(roots, objects, story):
+def run_from(roots, objects, story, seed=3):
+    """Each start in one history needs its own `seed`, or its processes repeat earlier random ids."""
+
     async def after_the_start(lab):
         await asyncio.sleep(6)
         await lab.admin.cluster.refresh(lab.admin.cluster.deadline())
         await story(lab)
 
-    lab = TieredCluster(SETTINGS, seed=3, objects=objects)
+    lab = TieredCluster(SETTINGS, seed=seed, objects=objects)
     for (node, role), root in roots.items():
         lab.world.machines[node].media[role].root = root
     lab.run(after_the_start)
@@ -169,7 +171,7 @@ def test_a_healthy_cluster_equals_its_restore(way, has_tiers, number):
         TieredCluster(SETTINGS).run(until_the_snapshots)
         run_from(seen["disks"], seen["store"], other_history)
         TieredCluster(SETTINGS).run(beside_the_copy)
-    run_from(seen["other disks"], dict(seen["both"]), after_the_conflict)
+    run_from(seen["other disks"], dict(seen["both"]), after_the_conflict, seed=4)
     with pytest.raises(BackupError, match="has two histories"):
         restored(seen["both"])
     for objects, expected in (seen["cured"], seen["later"]):
