@@ -86,8 +86,11 @@ class Numberings:
             # A request without a text changes the newest version's metadata or rules.
             newest = self._state.versions(self._subject)[-1]
             return [each.content.text for each in (newest, *self._same_file(newest, self._companions))]
-        schema = self._parse(replace(version.content, text=in_protoc_order(given_text)))
-        return [schema.descriptor_text(), schema.descriptor_text(skips_entries=True)] if schema.counts_entries else []
+        placed = in_protoc_order(given_text)
+        schema = self._parse(replace(version.content, text=placed))
+        if placed == given_text and not schema.counts_entries:
+            return []
+        return [schema.descriptor_text(), schema.descriptor_text(skips_entries=True)]
 
     def _same_file(self, version: Entry, candidates: list[Entry]) -> list[Entry]:
         return companions.same_file(self._state, self._cache, version, candidates)

@@ -36,8 +36,8 @@ def from_descriptor(proto: FileDescriptorProto, pool: DescriptorPool, *, keeps_i
     """`pool` explains the custom options. Raises ValueError.
 
     A record names its message by indexes, and in text the entry messages of maps and the bodies of groups count after
-    the declared messages. With `keeps_indexes`, an entry that precedes a declared message therefore stays a message,
-    as in Confluent's registry, and such a group gets its `Field.entry_index`.
+    the declared messages. With `keeps_indexes`, an entry that precedes a message or a group therefore stays a message,
+    as in Confluent's registry, and a group that precedes a declared message gets its `Field.entry_index`.
     """
     return _Reader(proto, pool, keeps_indexes).file()
 
@@ -98,11 +98,15 @@ class _Reader:
         entries = {f"{scope}.{each.name}" for each in proto.nested_type if _is_entry(each)}
         groups = {each.type_name for each in (*proto.field, *proto.extension) if each.type == FieldProto.TYPE_GROUP}
         indexes = {name: index for index, name in enumerate(nested)} if self._keeps_indexes else {}
-        last_declared = max((indexes[name] for name in indexes.keys() - entries - groups), default=-1)
+        last_other = max((indexes[name] for name in indexes.keys() - entries), default=-1)
+        # The entries before that message or group are declared in the text too.
+        last_declared = max(
+            (indexes[name] for name in indexes.keys() - groups if indexes[name] <= last_other), default=-1
+        )
         oneofs = [Oneof(name=each.name, options=read_options(each, self._pool)) for each in proto.oneof_decl]
         for each in proto.field:
             field = self._field(each, nested)
-            if indexes.get(field.type, last_declared) < last_declared:
+            if field.type in indexes and indexes[field.type] <= last_declared:
                 field.entry_index = indexes[field.type] if field.group else None
             elif (
                 field.label == "repeated" and field.type in entries and field.type == f"{scope}.{entry_name(each.name)}"

@@ -1,7 +1,8 @@
 """Message indexes, by which a record names its type.
 
 protoc turns a map into a nested entry message at the place of the map field. Some serializers count these entries, and
-others skip them. So a file that declares a map before a nested message has two numberings.
+others skip them. So a file that declares a map before a nested message has two numberings. The body of a proto2
+group is a nested message too, which protoc counts at its place, and a printed text after the declared messages.
 """
 
 from collections.abc import Iterable, Iterator
@@ -31,7 +32,7 @@ def counts_entries(messages: Iterable[DescriptorProto]) -> bool:
 
 
 def place_entries(file: File) -> bool:
-    """Give the maps and groups of a parsed text the indexes that protoc gives them. Return whether a map has moved.
+    """Give the maps and groups of a parsed text the indexes that protoc gives them. Return whether one has moved.
 
     A text that spells out entry messages was printed from a descriptor, and has its indexes already.
     """
@@ -45,10 +46,11 @@ def place_entries(file: File) -> bool:
 
 def _place_entries(message: Message) -> bool:
     indexes = {name: index for index, name in enumerate(message.source_order)}
+    last_other = max((indexes[each.name] for each in nested_messages(message)), default=-1)
     last_declared = max((indexes[each.name] for each in message.messages), default=-1)
     has_moved = False
     for field in message.all_fields():
         if (field.key_type or field.group) and field.entry_index is None:
             field.entry_index = indexes[field.type if field.group else entry_name(field.name)]
-            has_moved |= not field.group and field.entry_index < last_declared
+            has_moved |= field.entry_index < (last_declared if field.group else last_other)
     return has_moved

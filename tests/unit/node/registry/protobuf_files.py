@@ -85,3 +85,35 @@ class Box(NamedTuple):
 
     def _serialized(self):
         return base64.b64encode(self.descriptor().SerializeToString()).decode()
+
+
+class BoxWithGroups(Box):
+    """The same in proto2, where every member but Lid and the maps is a group."""
+
+    def descriptor(self):
+        file = super().descriptor()
+        file.ClearField("syntax")
+        box, numbers = file.message_type[0], self._numbers()
+        box.field[0].number = numbers["tags"]
+        for name in numbers.keys() - {"tags"}:
+            field = box.field.add(name=name.lower(), number=numbers[name], type="TYPE_GROUP", label="LABEL_OPTIONAL")
+            field.type_name = f".{self.package}.Box.{name}"
+        box.field.sort(key=lambda field: field.number)
+        return file
+
+    def _numbers(self):
+        return {name: number for number, name in enumerate((each for each in self.members if each != "Lid"), 1)}
+
+    def _text(self):
+        def declared(name):
+            body = f"{{ optional string {name.lower()} = 1; }}"
+            if name == "Lid":
+                return f"message Lid {body}"
+            number = self._numbers()[name]
+            return (
+                f"map<string, string> tags = {number};"
+                if name == "tags"
+                else f"optional group {name} = {number} {body}"
+            )
+
+        return f'syntax = "proto2"; package {self.package}; message Box {{ {" ".join(map(declared, self.members))} }}'

@@ -9,7 +9,16 @@ from cluster.diagnostics.rate_limited_log import WARNINGS_MAX
 from cluster.host.clock import SystemClock
 from node.registry import numberings
 from tests.unit.node.registry.memory import MemoryRegistry
-from tests.unit.node.registry.protobuf_files import JAVA, JAVA_NORMALIZING, PYTHON, SERIALIZERS, SOURCE, WRITERS, Box
+from tests.unit.node.registry.protobuf_files import (
+    JAVA,
+    JAVA_NORMALIZING,
+    PYTHON,
+    SERIALIZERS,
+    SOURCE,
+    WRITERS,
+    Box,
+    BoxWithGroups,
+)
 
 BOX, COMPANION = Box(), "s%23indexes"
 REGISTER, LOOK_UP = "/versions", ""
@@ -246,3 +255,13 @@ def test_a_lookup_prefers_inherited_metadata_to_other_custom_options(call):
     call("POST /subjects/s/versions", schemaType="PROTOBUF", schema=plain)
     call("POST /subjects/s/versions", schemaType="PROTOBUF", schema=with_option, metadata={"properties": {"a": "b"}})
     assert call("POST /subjects/s", schemaType="PROTOBUF", schema=with_option)["version"] == 2
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("members", list(permutations(("Lid", "tags", "Base", "Side"))), ids="-".join)
+def test_groups_are_read_right_in_any_place(members):
+    box = BoxWithGroups(members)
+    for first, route in product((SOURCE, PYTHON), (LOOK_UP, REGISTER)):
+        call = MemoryRegistry()
+        send(call, first, box=box)
+        assert misread(call, PYTHON, route, box) == []
