@@ -55,8 +55,7 @@ class AccessPolicy:
         if not is_own_origin or headers.get("sec-fetch-site") not in (None, "same-origin", "none"):
             advice = "a proxy must pass on the Host header with its port; in nginx: proxy_set_header Host $http_host"
             return Refusal(403, f"the console serves only requests of its own page -> {advice}")
-        presented = headers.get(TOKEN_HEADER) or headers.get("authorization", "").removeprefix("Bearer ")
-        if self.token is not None and not hmac.compare_digest(presented.encode(), self.token.encode()):
+        if self.token is not None and not _has_token(headers, self.token):
             # After a 401, a browser forgets the password that it sends to a proxy.
             status = 403 if TOKEN_HEADER in headers else 401
             return Refusal(status, "this console needs the token that it printed at its start", "TOKEN_REQUIRED")
@@ -76,3 +75,9 @@ class AccessPolicy:
             return False
         # An IP address cannot be rebound, and with a token the console may listen on any of them.
         return is_loopback(name) or name in self.hosts or (self.token is not None and is_ip_address(name))
+
+
+def _has_token(headers: Mapping[str, str], token: str) -> bool:
+    """Either header suffices: a proxy may add the token to the requests of a page that does not know it."""
+    presented = headers.get(TOKEN_HEADER, ""), headers.get("authorization", "").removeprefix("Bearer ")
+    return any(hmac.compare_digest(each.encode(), token.encode()) for each in presented)

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tools.http.access import AccessPolicy
+from tools.http.access import TOKEN_HEADER, AccessPolicy
 
 OPEN = AccessPolicy()
 LOCKED = AccessPolicy(token="secret-secret-secret", hosts=frozenset({"console.test"}))
@@ -25,6 +25,10 @@ def test_the_page_is_served_under_loopback_names(host):
 @pytest.mark.parametrize(("token", "expected"), [("secret-secret-secret", None), ("other", 403), ("", 403)])
 def test_the_token_has_its_own_header_beside_the_password_of_a_proxy(token, expected):
     assert status(LOCKED, {"authorization": "Basic YTpi", "x-blumfeld-token": token}) == expected
+
+
+def test_a_proxy_may_add_the_token_to_the_requests_of_a_page_that_lacks_it():
+    assert status(LOCKED, TOKEN | {"x-blumfeld-token": "none"}) is None
 
 
 @pytest.mark.parametrize("path", ["/", "/api/status"])
@@ -61,6 +65,6 @@ def test_with_a_token_addresses_and_allowed_names_are_accepted():
     assert found == [None, None, 403]
 
 
-@given(st.dictionaries(st.sampled_from(["host", "origin", "authorization", "sec-fetch-site"]), st.text()))
+@given(st.dictionaries(st.sampled_from(["host", "origin", "authorization", "sec-fetch-site", TOKEN_HEADER]), st.text()))
 def test_no_headers_get_past_the_token(headers):
     assert status(LOCKED, headers) in (401, 403)
