@@ -156,6 +156,8 @@ def _check_erasures(plan: Plan, skip_down_brokers: bool) -> None:
 
 
 async def _make_plan(admin: BackupAdmin, directories: Sequence[Path], topic: str, id_prefix: str) -> Plan:
+    # A broker that returns during the planning tells the others of its erasures only after their files were read.
+    fenced_before = (await admin.describe_cluster()).fenced
     deletions = Deletions(directories)
     found = _logs_of(deletions.logs(), topic, id_prefix)
     topic_id = found[0].topic_id
@@ -181,7 +183,7 @@ async def _make_plan(admin: BackupAdmin, directories: Sequence[Path], topic: str
     await run_steps(topic, (step for log in logs for step in log.plan()))
     cluster = await admin.describe_cluster()
     read = {_broker_of(each, cluster.cluster_id) for each in directories}
-    down = sorted({each.node_id for each in cluster.fenced} - read)
+    down = sorted({each.node_id for each in (*fenced_before, *cluster.fenced)} - read)
     has_all_brokers = all(each.node_id in read for each in (*cluster.brokers, *cluster.fenced))
     is_living = not isinstance(living, KafkaError) and living.topic_id == topic_id
     return Plan(logs, is_living, has_all_brokers, bool(notes), replication_factor, down)

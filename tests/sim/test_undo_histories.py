@@ -215,6 +215,21 @@ def test_undo_restores_no_record_that_was_erased_just_before_its_leader_died(tmp
     erase_and_kill_the_leader(tmp_path, monkeypatch, 0.5, check)
 
 
+def test_a_broker_that_returns_after_the_erasures_were_read_still_counts_as_down(tmp_path, monkeypatch):
+    async def check(lab, restore, live, dead):
+        async def plan_slowly(*arguments, run_steps=undo.run_steps):
+            await run_steps(*arguments)
+            lab.start(int(dead.name))
+            await asyncio.sleep(10)
+            assert not (await lab.admin.describe_cluster()).fenced
+
+        monkeypatch.setattr(undo, "run_steps", plan_slowly)
+        with pytest.raises(CommandFailed, match="--skip-down-brokers"):
+            await restore(live, "t", "", "new")
+
+    erase_and_kill_the_leader(tmp_path, monkeypatch, 0.5, check)
+
+
 def test_an_erasure_is_stored_before_it_is_acknowledged(tmp_path, monkeypatch):
     async def check(lab, restore, live, dead):
         await restore([*live, dead], "t", "", "new")
