@@ -301,6 +301,9 @@ def test_only_an_upgrade_that_leaves_the_pods_as_they_are_skips_the_check(releas
     assert [re.search(r'UNCHANGED\s+value: "(.*)"', each)[1] for each in hooks if "pre-rollback" in each] == [""]
     release.kubectl("set", "image", "statefulset/blumfeld", "blumfeld=edited")
     assert skips_check() == ["controllers"]
+    # `helm upgrade --force-replace` would remove the annotation that this adds.
+    release.kubectl("rollout", "restart", "statefulset/blumfeld-controller")
+    assert skips_check() == []
 
 
 def test_volumes_are_enlarged_as_the_manual_says(release, pods):

@@ -22,14 +22,19 @@
 
 {{/*
 Renders "true" if the upgrade restarts and removes no pod of a StatefulSet. The checksum finds changed values, and the
-comparison finds manual edits, which Helm would revert. Arguments: root, name, pool, and hasBrokers.
+comparison finds manual edits, which Helm would revert. Fields that another program has added are removed only by
+`--force-replace`, but a template cannot see that flag. Arguments: root, name, pool, and hasBrokers.
 */}}
 {{- define "blumfeld.isUnchanged" -}}
 {{- with and .root.Release.IsUpgrade (lookup "apps/v1" "StatefulSet" .root.Release.Namespace .name) -}}
   {{- $pod := include "blumfeld.nodePod" $ -}}
   {{- $hasChecksum := eq (dig "annotations" "checksum/pod-template" "" .metadata) (include "blumfeld.checksum" $pod) -}}
   {{- $edits := include "blumfeld.differences" (dict "wanted" (fromYaml $pod) "live" .spec.template) -}}
-  {{- if and $hasChecksum (not $edits) (ge (int $.pool.count) (int .spec.replicas)) }}true{{ end -}}
+  {{- $writers := dict -}}
+  {{- range .metadata.managedFields -}}
+    {{- if dig "fieldsV1" "f:spec" "f:template" "" . }}{{ $_ := set $writers .manager true }}{{ end -}}
+  {{- end -}}
+  {{- if and $hasChecksum (not $edits) (le (len $writers) 1) (ge (int $.pool.count) (int .spec.replicas)) }}true{{ end -}}
 {{- end -}}
 {{- end }}
 
