@@ -65,6 +65,7 @@ export function topicSummary(signal, name) {
   function render() {
     const { topic, activity, groups } = found;
     const remote = topic?.is_tiered && `, and ${format.bytes(topic.remote_bytes)} in the object store`;
+    const separator = topic?.state === "ok" ? " " : ", worst state: ";
     const [lag, lagNote] = largestLag(groups);
     update(
       element,
@@ -77,7 +78,7 @@ export function topicSummary(signal, name) {
           "Replication",
           topic ? format.count(topic.replicas, "replica") : "–",
           null,
-          topic && [format.count(topic.partitions, "partition"), " ", topicState(topic)],
+          topic && [format.count(topic.partitions, "partition"), separator, topicState(topic)],
         ),
         stat("Consumer lag", lag, null, lagNote),
       ),
