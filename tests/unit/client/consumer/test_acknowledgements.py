@@ -272,3 +272,15 @@ def test_no_caller_is_inspected(monkeypatch):
     for module in (workers, consumer_module):
         monkeypatch.delattr(module, "raised")
     run(scenario)
+
+
+def test_explicit_offsets_pass_no_unacknowledged_record_while_a_position_is_looked_up():
+    async def scenario(fake):
+        async with explicit(fake, A) as consumer:
+            await take(consumer, 1)
+            consumer.seek_to_end()
+            with pytest.raises(ValueError, match="not acknowledged"):
+                await consumer.commit({A: 3})
+        assert committed(fake) == 0
+
+    run(scenario)

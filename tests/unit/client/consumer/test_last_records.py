@@ -16,6 +16,7 @@ from tests.unit.client.consumer.test_consumer import fill
 from tests.unit.client.consumer.test_group_consumer import A, B, run, settings
 
 LEFT_OUT, INCLUDED, GOES_ON = "are not committed", "are committed, although", "call rewind() before the next poll"
+HELD_BACK = "commits stop before"
 
 
 @pytest.fixture(autouse=True)
@@ -198,7 +199,7 @@ async def commit_a_part_and_fail(consumer):
         (rewind_after_a_failed_task, 3, []),
         (start_slow_task, 0, [LEFT_OUT]),
         (cancel_a_task, 0, [LEFT_OUT]),
-        (overtake_and_cancel_a_task, 0, []),
+        (overtake_and_cancel_a_task, 0, [HELD_BACK]),
         (overtake_a_task_and_commit, 0, []),
         (overtake_a_task_and_commit_all, 3, ["another task may still be processing"]),
         (get_records_from_a_task, 3, [INCLUDED]),
@@ -425,5 +426,23 @@ def test_the_offsets_that_a_listener_stores_after_an_exception_are_committed(end
                         await getattr(consumer, end)()
         await consumer.close()
         assert committed(fake) == offset
+
+    run(scenario)
+
+
+def test_a_commit_that_stops_before_an_earlier_interrupted_task_warns(caplog):
+    async def step(consumer):
+        await anext(consumer)
+        raise LookupError
+
+    async def scenario(fake):
+        async with Consumer(settings(fake, max_poll_interval_ms=10**8)) as consumer:
+            consumer.assign([A])
+            await anext(consumer)
+            with suppress(LookupError):
+                await asyncio.create_task(step(consumer))
+            await anext(consumer)
+        assert committed(fake) == 1
+        assert HELD_BACK in caplog.text
 
     run(scenario)
