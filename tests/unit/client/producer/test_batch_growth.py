@@ -9,6 +9,7 @@ from client.config import producer_config
 from client.producer.batch_growth import BatchGrowth
 from cluster.errors import ErrorCode
 from cluster.host.clock import SystemClock
+from cluster.wire.codec import records_view
 from cluster.wire.messages.produce import PRODUCE
 from tests.unit.client.fake_cluster import answer_produce
 from tests.unit.client.producer.test_producer import refusal, run
@@ -123,3 +124,26 @@ def test_each_callback_of_a_batch_runs_in_its_own_context_also_after_another_has
         assert (seen, len(errors)) == ([(0, 0), (1, 1), (2, 2)], 3)
 
     run(scenario, brokers=1, linger_ms=60_000)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("code", [ErrorCode.INVALID_RECORD, ErrorCode.INVALID_TIMESTAMP])
+def test_an_invalid_record_fails_no_more_than_batch_size(code):
+    values, invalid = VALUES[:600], (100, 400)
+
+    def answer(broker, request):
+        data = bytes(records_view(request.topic_data[0].partition_data[0].records))
+        return (refusal(code) if any(values[each] in data for each in invalid) else answer_produce)(broker, request)
+
+    async def scenario(fake, producer):
+        log, errors = fake.add_topic("orders").logs[0], {}
+        fake.script(PRODUCE, *[answer] * 10_000)
+        for index, value in enumerate(values):
+            await producer.send("orders", value, key=b"k", on_delivery=lambda _, e, at=index: errors.update({at: e}))
+        await producer.flush()
+        failed = {index for index, error in errors.items() if error}
+        assert {errors[each].code for each in failed} == {code}
+        assert {*invalid} <= failed <= {each + distance for each in invalid for distance in range(-15, 16)}
+        assert [value for _, value in log.records()] == [v for at, v in enumerate(values) if at not in failed]
+
+    run(scenario, brokers=1, linger_ms=100)
