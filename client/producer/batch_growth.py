@@ -2,26 +2,38 @@
 
 Most of a send's cost is per batch, so a partition under load gets larger batches. A topic may refuse those, and a
 refused batch must be sent again in parts. So only one batch at a time is larger than any that the leader has accepted.
+A batch that has timed out cannot be split, as it may be written. So the measured speed of the link limits the size too.
 """
+
+from typing import Final
+
+#: The assumed speed until a batch is acknowledged. A slower link cannot carry five batches of 16 KiB in time either.
+_FIRST_BYTES_PER_MS: Final = 2
+#: A batch may take this part of request.timeout.ms, so that five in flight need only half of it.
+_TIMEOUT_DIVISOR: Final = 10
 
 
 class BatchGrowth:
-    __slots__ = ("_accepted_bytes", "_bytes_max", "_bytes_min", "_trial")
+    __slots__ = ("_accepted_bytes", "_bytes_max", "_bytes_min", "_timely_bytes", "_timeout_ms", "_trial")
 
-    def __init__(self, bytes_min: int, bytes_max: int) -> None:
+    def __init__(self, bytes_min: int, bytes_max: int, request_timeout_ms: int) -> None:
         self._bytes_min = bytes_min
         #: Never increases. If it is at most `_bytes_min`, batches do not grow.
         self._bytes_max = bytes_max
         self._accepted_bytes = 0
+        self._timeout_ms = request_timeout_ms
+        #: The size that the link carries in time.
+        self._timely_bytes = request_timeout_ms * _FIRST_BYTES_PER_MS
         #: The number of the pending batch that may exceed `_accepted_bytes`.
         self._trial: int | None = None
 
     def limit_for(self, number: int) -> int:
         """Return the size limit of a new batch."""
+        limit_bytes = min(self._bytes_max, self._timely_bytes)
         if self._trial is None:
             self._trial = number
-            return max(self._bytes_min, self._bytes_max)
-        return max(self._bytes_min, min(self._accepted_bytes, self._bytes_max))
+            return max(self._bytes_min, limit_bytes)
+        return max(self._bytes_min, min(self._accepted_bytes, limit_bytes))
 
     def on_sent(self, number: int, size_bytes: int) -> None:
         """A batch that has stayed small tries nothing new, so the next one need not wait for its result."""
@@ -30,6 +42,10 @@ class BatchGrowth:
 
     def on_accepted(self, size_bytes: int) -> None:
         self._accepted_bytes = max(self._accepted_bytes, size_bytes)
+
+    def on_round_trip(self, size_bytes: int, duration_ms: int) -> None:
+        """The duration includes the wait behind other batches, so the estimate errs towards small batches."""
+        self._timely_bytes = size_bytes * self._timeout_ms // (_TIMEOUT_DIVISOR * max(1, duration_ms))
 
     def on_too_large(self, size_bytes: int) -> None:
         """A size that was accepted before may be refused too: the topic's limit or the compression ratio can change."""

@@ -32,7 +32,7 @@ def accumulator(*, idempotent: bool = True, has_acked_batch: bool = True, **chan
         made.set_producer_id(PRODUCER)
     if idempotent and has_acked_batch:
         for partition in (A, B):
-            state = made._partitions[partition] = _Partition(BatchGrowth(made._settings.batch_size, 0))
+            state = made._partitions[partition] = _Partition(BatchGrowth(made._settings.batch_size, 0, 30_000))
             state.producer, state.has_acked_batch = PRODUCER, True
     return made
 

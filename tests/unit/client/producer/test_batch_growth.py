@@ -6,9 +6,12 @@ from contextvars import ContextVar
 import pytest
 
 from client.config import producer_config
+from client.producer.accumulator import Accumulator, ProducerId
 from client.producer.batch_growth import BatchGrowth
+from client.producer.sender import _accumulator_settings
 from cluster.errors import ErrorCode
 from cluster.host.clock import SystemClock
+from cluster.ids import TopicPartition
 from cluster.wire.codec import records_view
 from cluster.wire.messages.produce import PRODUCE
 from tests.unit.client.fake_cluster import answer_produce
@@ -40,7 +43,7 @@ def test_the_settings_limit_the_growth(settings, size):
 
 
 def test_one_batch_at_a_time_exceeds_the_accepted_size_and_none_after_a_refusal():
-    growth = BatchGrowth(100, 5000)
+    growth = BatchGrowth(100, 5000, 30_000)
     assert growth.limit_for(0) == 5000
     growth.on_sent(0, 100)
     assert growth.limit_for(1) == 5000
@@ -147,3 +150,19 @@ def test_an_invalid_record_fails_no_more_than_batch_size(code):
         assert [value for _, value in log.records()] == [v for at, v in enumerate(values) if at not in failed]
 
     run(scenario, brokers=1, linger_ms=100)
+
+
+@pytest.mark.parametrize(("bytes_per_ms", "timeout_ms"), [(3, 30_000), (60, 3000), (10_000, 30_000)])
+def test_batches_grow_only_as_far_as_the_link_carries_them_in_time(bytes_per_ms, timeout_ms):
+    config = producer_config({"bootstrap.servers": "host:1", "request.timeout.ms": timeout_ms, "linger.ms": 0})
+    accumulator, partition, now_ms, sent = Accumulator(_accumulator_settings(config)), TopicPartition("a", 0), 0, []
+    accumulator.set_producer_id(ProducerId(1, 0))
+    for _ in range(3):
+        for value in VALUES[:300]:
+            accumulator.append(partition, (None, value, 0, ()), now_ms)
+        while batches := accumulator.drain([partition], 2**20, now_ms):
+            sent.append(batches[0].builder_size_bytes)
+            now_ms += sent[-1] // bytes_per_ms
+            accumulator.note_round_trip(batches[0], now_ms)
+            accumulator.on_acknowledged(batches[0])
+    assert min(250_000, bytes_per_ms * timeout_ms // 20) < max(sent) < bytes_per_ms * timeout_ms
