@@ -5,6 +5,8 @@ name its own ports.
 """
 
 import asyncio
+import socket
+import struct
 import threading
 import time
 from collections.abc import Iterator
@@ -74,6 +76,8 @@ class SlowNetwork:
         try:
             broker_reader, broker_writer = await asyncio.open_connection("127.0.0.1", port)
         except OSError:
+            # A reset is closest to a closed port. franz-go takes an orderly close for a wrong security protocol.
+            writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
             writer.close()
             return
         #: Correlation id -> (API key, version) for the requests in flight.
