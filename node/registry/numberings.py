@@ -86,9 +86,8 @@ class Numberings:
             # A request without a text changes the newest version's metadata or rules.
             newest = self._state.versions(self._subject)[-1]
             return [each.content.text for each in (newest, *self._same_file(newest, self._companions))]
-        placed = in_protoc_order(given_text)
-        schema = self._parse(replace(version.content, text=placed))
-        if placed == given_text and not schema.counts_entries:
+        schema = self._parse(replace(version.content, text=in_protoc_order(given_text)))
+        if not schema.counts_entries and not schema.has_groups:
             return []
         return [schema.descriptor_text(), schema.descriptor_text(skips_entries=True)]
 

@@ -97,13 +97,20 @@ class Subject:
     def _decide_register(self, request: Content, version: int, candidates: list[Entry], *, force: bool) -> Change:
         # What a subject already has is found even if a new schema would be refused as invalid.
         sought = self._sought(self._completed(request, version))
-        if (existing := search.find(sought, candidates, self._parse, Leniency(self._normalizes))) is not None:
+        existing = search.find(sought, candidates, self._parse, Leniency(self._normalizes))
+        if existing is None and candidates and self._has_groups(sought.content):
+            # Releases up to 0.11 stored groups with other indexes. The writer keeps that version, with a companion.
+            existing = search.find(sought, candidates, self._parse, Leniency(self._normalizes, ignore_indexes=True))
+        if existing is not None:
             change = Change(existing)
         else:
             change = self._decide_new(request, sought, version, candidates, force=force)
         if sought.content.schema_type != "PROTOBUF":
             return change
         return self._numberings().decide_complete(change, request.text, sought.content)
+
+    def _has_groups(self, content: Content) -> bool:
+        return content.schema_type == "PROTOBUF" and cast("ProtobufSchema", self._parse(content)).has_groups
 
     def _decide_new(
         self, request: Content, sought: Sought, version: int, candidates: list[Entry], *, force: bool

@@ -95,7 +95,7 @@ class Message:
     extensions: list[Extensions] = field(default_factory=list)
     reserved: list[list[Range | str]] = field(default_factory=list)
     options: list[Option] = field(default_factory=list)
-    #: The names of the nested messages, groups and map entries in the order of a parsed text. Printing loses it.
+    #: The names of the nested messages, groups and map entries in the order of the source. Printing loses it.
     source_order: list[str] = field(default_factory=list, compare=False)
 
     def all_fields(self) -> list[Field]:
@@ -135,17 +135,23 @@ class File:
     extends: list[Extend] = field(default_factory=list)
     services: list[Service] = field(default_factory=list)
     options: list[Option] = field(default_factory=list)
+    #: As in `Message`.
+    source_order: list[str] = field(default_factory=list, compare=False)
 
     @property
     def is_edition(self) -> bool:
         return self.syntax not in (None, "proto2", "proto3")
 
 
+def declared_fields(parent: File | Message) -> list[Field]:
+    """Return the fields and the extensions that are declared directly in `parent`."""
+    fields = parent.all_fields() if isinstance(parent, Message) else []
+    return [*fields, *(each for extend in parent.extends for each in extend.fields)]
+
+
 def nested_messages(parent: File | Message) -> list[Message]:
     """Return the messages that are declared directly in `parent`, followed by the bodies of its groups."""
-    fields = parent.all_fields() if isinstance(parent, Message) else []
-    fields += [each for extend in parent.extends for each in extend.fields]
-    return [*parent.messages, *(each.group for each in fields if each.group)]
+    return [*parent.messages, *(each.group for each in declared_fields(parent) if each.group)]
 
 
 def camel_case(name: str) -> str:

@@ -25,6 +25,7 @@ from client.schemas.protobuf.elements import (
     camel_case,
     entry_name,
 )
+from client.schemas.protobuf.indexes import place_groups
 from client.schemas.protobuf.options import read_options
 from client.schemas.protobuf.to_descriptor import EDITIONS, SCALAR_TYPES
 from client.schemas.protobuf.tokens import unescape
@@ -37,9 +38,11 @@ def from_descriptor(proto: FileDescriptorProto, pool: DescriptorPool, *, keeps_i
 
     A record names its message by indexes, and in text the entry messages of maps and the bodies of groups count after
     the declared messages. With `keeps_indexes`, an entry that precedes a message or a group therefore stays a message,
-    as in Confluent's registry, and a group that precedes a declared message gets its `Field.entry_index`.
+    as in Confluent's registry, and a group that a text would count elsewhere gets its `Field.entry_index`.
     """
-    return _Reader(proto, pool, keeps_indexes).file()
+    file = _Reader(proto, pool, keeps_indexes).file()
+    place_groups(file)
+    return file
 
 
 def type_of(field: FieldProto) -> str:
@@ -84,6 +87,9 @@ class _Reader:
     def _declarations(
         self, parent: File | Message, proto: FileDescriptorProto | DescriptorProto, nested: dict[str, Message]
     ) -> None:
+        if self._keeps_indexes:
+            protos = proto.message_type if isinstance(proto, FileDescriptorProto) else proto.nested_type
+            parent.source_order = [each.name for each in protos]
         extends: dict[str, Extend] = {}
         for each in proto.extension:
             extends.setdefault(each.extendee, Extend(extendee=each.extendee)).fields.append(self._field(each, nested))

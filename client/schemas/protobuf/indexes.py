@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 
 from google.protobuf.descriptor_pb2 import DescriptorProto
 
-from client.schemas.protobuf.elements import File, Message, entry_name, nested_messages
+from client.schemas.protobuf.elements import File, Message, declared_fields, entry_name, nested_messages
 
 #: The full name of each message that is no map entry, with its index in its parent.
 Indexes = frozenset[tuple[str, int]]
@@ -31,6 +31,10 @@ def counts_entries(messages: Iterable[DescriptorProto]) -> bool:
     return False
 
 
+def has_groups(parent: File | Message) -> bool:
+    return any(each.group for each in declared_fields(parent)) or any(map(has_groups, parent.messages))
+
+
 def place_entries(file: File) -> bool:
     """Give the maps and groups of a parsed text the indexes that protoc gives them. Return whether one has moved.
 
@@ -41,16 +45,30 @@ def place_entries(file: File) -> bool:
         messages += nested_messages(message)
     if any(option.name == ("map_entry",) for message in messages for option in message.options):
         return False
-    return sum(map(_place_entries, messages)) > 0
+    have_groups_moved = place_groups(file)
+    return sum(map(_place_entries, messages)) > 0 or have_groups_moved
+
+
+def place_groups(parent: File | Message) -> bool:
+    """Give groups their indexes, at any depth, where a text would number them in another order than the source.
+
+    Return whether one has moved.
+    """
+    indexes = {name: index for index, name in enumerate(parent.source_order)}
+    groups = {each.group.name: each for each in declared_fields(parent) if each.group and each.entry_index is None}
+    counted = [indexes[name] for name in (*(each.name for each in parent.messages), *groups) if name in indexes]
+    has_moved = counted != sorted(counted)
+    for name, field in groups.items() if has_moved else ():
+        field.entry_index = indexes.get(name)
+    return sum(map(place_groups, nested_messages(parent))) > 0 or has_moved
 
 
 def _place_entries(message: Message) -> bool:
     indexes = {name: index for index, name in enumerate(message.source_order)}
     last_other = max((indexes[each.name] for each in nested_messages(message)), default=-1)
-    last_declared = max((indexes[each.name] for each in message.messages), default=-1)
     has_moved = False
-    for field in message.all_fields():
+    for field in declared_fields(message):
         if (field.key_type or field.group) and field.entry_index is None:
             field.entry_index = indexes[field.type if field.group else entry_name(field.name)]
-            has_moved |= field.entry_index < (last_declared if field.group else last_other)
+            has_moved |= not field.group and field.entry_index < last_other
     return has_moved

@@ -48,8 +48,8 @@ class _Parser:
         self._tokens = Tokens(text)
         self._file = File()
         self._depth = 0
-        #: That of the message which is being read.
-        self._source_order: list[str] = []
+        #: That of the file or message which is being read.
+        self._source_order = self._file.source_order
 
     def file(self) -> File:
         tokens, file = self._tokens, self._file

@@ -13,7 +13,7 @@ from client.schemas.protobuf.built_in import TEXTS, WELL_KNOWN
 from client.schemas.protobuf.compatibility import incompatibilities
 from client.schemas.protobuf.elements import File
 from client.schemas.protobuf.from_descriptor import from_descriptor
-from client.schemas.protobuf.indexes import Indexes, counts_entries, indexes_of, place_entries
+from client.schemas.protobuf.indexes import Indexes, counts_entries, has_groups, indexes_of, place_entries, place_groups
 from client.schemas.protobuf.linker import ROOT, Linked, is_descriptor, link
 from client.schemas.protobuf.normalize import normalize as sort_file
 from client.schemas.protobuf.parser import parse_file
@@ -60,6 +60,7 @@ class ProtobufSchema:
         self._descriptors = linked.descriptors
         self._pool = linked.pool
         self._fault = linked.fault
+        self.has_groups = has_groups(linked.file)
 
     @property
     def text(self) -> str:
@@ -112,4 +113,5 @@ class ProtobufSchema:
         file = from_descriptor(self._descriptors[ROOT], self._pool, keeps_indexes=keeps_indexes)
         if normalize:
             sort_file(file)
+            place_groups(file)
         return file

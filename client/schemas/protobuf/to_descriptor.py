@@ -16,6 +16,7 @@ from client.schemas.protobuf.elements import (
     Option,
     Service,
     Value,
+    declared_fields,
     entry_name,
     nested_messages,
 )
@@ -69,7 +70,7 @@ class _Builder:
                 (proto.public_dependency if kind == "public" else proto.weak_dependency).append(len(proto.dependency))
             proto.dependency.append(imported)
         scope = f".{file.package}" if file.package else ""
-        for message in nested_messages(file):
+        for message in _with_map_entries(file):
             self._message(proto.message_type.add(), message, scope)
         self._declarations(proto, file, scope)
         for service in file.services:
@@ -171,11 +172,11 @@ class _Builder:
         return found
 
 
-def _with_map_entries(message: Message) -> list[Message]:
+def _with_map_entries(parent: File | Message) -> list[Message]:
     """Return all nested messages in the order of their indexes."""
-    placed = [field for field in message.all_fields() if field.key_type or field.entry_index is not None]
+    placed = [field for field in declared_fields(parent) if field.key_type or field.entry_index is not None]
     groups = {id(field.group) for field in placed if field.group}
-    nested = [each for each in nested_messages(message) if id(each) not in groups]
+    nested = [each for each in nested_messages(parent) if id(each) not in groups]
     for field in sorted(placed, key=lambda field: (field.entry_index is None, field.entry_index or 0)):
         nested.insert(len(nested) if field.entry_index is None else field.entry_index, field.group or _entry(field))
     return nested

@@ -1,10 +1,14 @@
 """Each numbering of a Protobuf file's messages has its own id, which the companion subject holds."""
 
+from base64 import b64decode, b64encode
 from itertools import permutations, product
 
 import pytest
+from google.protobuf.descriptor_pb2 import FileDescriptorProto
 
 from client.schemas import format
+from client.schemas.records.protobuf_codec import ProtobufCodec
+from client.schemas.records.wire import write_path
 from cluster.diagnostics.rate_limited_log import WARNINGS_MAX
 from cluster.host.clock import SystemClock
 from node.registry import numberings
@@ -265,3 +269,44 @@ def test_groups_are_read_right_in_any_place(members):
         call = MemoryRegistry()
         send(call, first, box=box)
         assert misread(call, PYTHON, route, box) == []
+
+
+GROUP_A, GROUP_B = "optional group A = 9 {}", "optional group B = 1 {}"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("declarations", "path"),
+    [
+        (f"message M {{ {GROUP_A} {GROUP_B} }}", (1, 0)),
+        (f"message M {{ oneof o {{ group A = 9 {{}} }} {GROUP_B} }}", (1, 0)),
+        (f"message M {{ extend Top {{ {GROUP_A} }} {GROUP_B} }}", (1, 0)),
+        (f"message M {{ extend Top {{ {GROUP_A} }} message B {{}} }}", (1, 0)),
+        (f"extend Top {{ {GROUP_A} }} message B {{}}", (1,)),
+    ],
+    ids=["sorted by number", "oneof", "extend before group", "extend before message", "extend in the file"],
+)
+@pytest.mark.parametrize("query", ["", "?normalize=true"])
+def test_a_group_keeps_its_index_although_a_text_prints_it_later(declarations, path, query):
+    source = f'syntax = "proto2"; message Top {{ extensions 9; }} {declarations}'
+    file = FileDescriptorProto.FromString(b64decode(format.parse("PROTOBUF", source).formatted("serialized")))
+    # protoc has A before B, as the source does.
+    (file.message_type[1].nested_type if len(path) > 1 else file.message_type).sort(
+        key=lambda message: ("Top", "A", "B").index(message.name)
+    )
+    descriptor = b64encode(file.SerializeToString()).decode()
+    for first in (source, descriptor):
+        call = MemoryRegistry()
+        call(f"POST /subjects/s/versions{query}", schemaType="PROTOBUF", schema=first)
+        id = call(f"POST /subjects/s{query}", schemaType="PROTOBUF", schema=descriptor)["id"]
+        codec = ProtobufCodec(call(f"GET /schemas/ids/{id}")["schema"], {}, None)
+        assert codec.message_name(write_path(path)).removeprefix("M.") == "A"
+
+
+def test_a_writer_with_groups_keeps_the_version_that_0_11_stored_with_other_indexes(call):
+    box = BoxWithGroups(("tags", "Base", "Side"))
+    call("PUT /mode", mode="IMPORT")
+    send(call, SOURCE, box=box, id=1)
+    call("PUT /mode", mode="READWRITE")
+    assert not misread(call, PYTHON, REGISTER, box)
+    assert call("GET /subjects/s/versions") == [1]
