@@ -84,21 +84,13 @@ _NEEDS_UNIX = {
     *("backup", "restore", "store", "mirror", "salvage", "serve", "config", "completion", "rest-proxy"),
 }
 #: Command -> what of it has the grade "preview" in the README.
-_PREVIEW = {
-    **dict.fromkeys(("backup", "restore", "store", "mirror", "salvage", "replay"), "this command"),
-    **dict.fromkeys(("registry", "schema", "rest-proxy", "console"), "this command"),
-    "run": "--chaos",
-    "produce": "encoding with a schema",
-    "consume": "searching or decoding with a schema",
-    "group redrive": "this command",
-}
+_PREVIEW = {**dict.fromkeys(("salvage", "registry", "schema"), "this command"), "run": "--chaos"}
 
 
-def _mark_previews(command: click.Command, path: str, inherited: str | None = None) -> None:
-    if part := _PREVIEW.get(path, inherited):
-        command.epilog = f"Preview: {part} is less proven than the replicated log."
-    for name, each in command.commands.items() if isinstance(command, click.Group) else ():
-        _mark_previews(each, f"{path} {name}", part)
+def _mark_preview(command: click.Command, part: str) -> None:
+    command.epilog = f"Preview: {part} is less proven than the replicated log."
+    for each in command.commands.values() if isinstance(command, click.Group) else ():
+        _mark_preview(each, part)
 
 
 def load_command(name: str) -> click.Command:
@@ -106,7 +98,8 @@ def load_command(name: str) -> click.Command:
     module = import_module(PACKAGE_PREFIX + _MODULES.get(name, f"cli.{name}.command"))
     command = getattr(module, name.replace("-", "_"))
     assert isinstance(command, click.Command), f"{name} is a command"
-    _mark_previews(command, name)
+    if name in _PREVIEW:
+        _mark_preview(command, _PREVIEW[name])
     return command
 
 

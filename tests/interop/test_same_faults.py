@@ -20,8 +20,11 @@ from tests.interop.twin_cluster import running_twin_cluster
 RECORDED = Path(__file__).with_name("kafka_outcomes.json")
 #: For every change: states without a choice of brokers that matters, and the clients that repeat the fewest requests.
 SAMPLE = {"offsets are late": ("kafkajs", "confluent-kafka"), "the controller is down": ("kafkajs", "kafka-python")}
-#: The known cost of sending clients away; docs/protocol.md explains it.
-ACCEPTED = {"a broker is cut off": {"kcat consume": "fails", "kcat transact": "fails"}}
+#: The known costs of sending clients away, and of a short lease; docs/protocol.md explains them.
+ACCEPTED = {
+    "a broker is cut off": {"kcat consume": "fails", "kcat transact": "fails"},
+    "a broker stalls": {"kafkajs sends": "fails", "older-sarama sends": "fails"},
+}
 #: Late offsets do not concern a plain producer.
 STATES_OF_SENDS = [name for name, state in STATES.items() if not state.offsets_delay_s]
 
