@@ -15,7 +15,7 @@ from cluster.ids import TopicPartition
 
 
 class Ticket:
-    __slots__ = ("has_failed", "is_acknowledged", "offset", "on_acknowledged")
+    __slots__ = ("has_failed", "is_acknowledged", "is_sought_back", "offset", "on_acknowledged", "replaced")
 
     def __init__(self, offset: int) -> None:
         self.offset = offset
@@ -23,6 +23,10 @@ class Ticket:
         #: Whether the record's last `with` block has raised. Nothing then waits for it.
         self.has_failed = False
         self.on_acknowledged: Callable[[], None] | None = None
+        #: Whether the position has gone back to the record or before it. The program may then have dropped the record.
+        self.is_sought_back = False
+        #: The record's earlier ticket, which counts again if this one is forgotten before its record is returned.
+        self.replaced: Ticket | None = None
 
 
 class TrackedRecord(ConsumerRecord[Any, Any]):
@@ -59,21 +63,66 @@ class TrackedRecord(ConsumerRecord[Any, Any]):
         return ConsumerRecord, tuple(self)
 
 
+class _Window:
+    """A partition's tickets, in the order of their offsets."""
+
+    def __init__(self) -> None:
+        #: Those before the position, from the oldest unacknowledged record on.
+        self.read: deque[Ticket] = deque()
+        #: Those that were unacknowledged when the position went back, until their records are read again.
+        self.ahead: deque[Ticket] = deque()
+        #: Whether the position has jumped since the last read. If not, it passes only records that the log has lost.
+        self.has_jumped = False
+
+    def go_back(self, position: int) -> None:
+        while self.read and self.read[-1].offset >= position:
+            if not (ticket := self.read.pop()).is_acknowledged:
+                ticket.is_sought_back, ticket.replaced = True, None
+                self.ahead.appendleft(ticket)
+
+    def read_from(self, position: int) -> None:
+        self.go_back(position)
+        while self.ahead and self.ahead[0].offset < position:
+            ticket = self.ahead.popleft()
+            if self.has_jumped:
+                self.read.append(ticket)
+        self.has_jumped = False
+
+    def add(self, ticket: Ticket) -> None:
+        while self.ahead and self.ahead[0].offset <= ticket.offset:
+            if (earlier := self.ahead.popleft()).offset == ticket.offset:
+                ticket.replaced = earlier
+        self.read.append(ticket)
+
+    def oldest(self) -> Ticket | None:
+        for tickets in (self.read, self.ahead) if self.has_jumped else (self.read,):
+            while tickets and tickets[0].is_acknowledged:
+                tickets.popleft()
+            if tickets:
+                return tickets[0]
+        return None
+
+
 class Acknowledgements:
-    """A partition's window has the tickets from its oldest unacknowledged record on, at most `window_records`.
+    """A partition returns at most `window_records` records from its oldest unacknowledged record on.
 
     `on_full` gets a partition whose window is full, and the offset of that record. `on_room` is called when that record
-    is acknowledged, in the thread that does so.
+    is acknowledged, in the thread that does so. `on_skipped` gets a record that stops commits after a seek back to it
+    and a seek past it.
     """
 
     def __init__(
-        self, window_records: int, on_full: Callable[[TopicPartition, int], None], on_room: Callable[[], None]
+        self,
+        window_records: int,
+        on_full: Callable[[TopicPartition, int], None],
+        on_room: Callable[[], None],
+        on_skipped: Callable[[TopicPartition, int], None],
     ) -> None:
         self._window_records = window_records
         self._on_full = on_full
         self._on_room = on_room
-        #: Offsets ascend within each window.
-        self._windows: dict[tuple[str, int], deque[Ticket]] = {}
+        self._on_skipped = on_skipped
+        self._windows: dict[tuple[str, int], _Window] = {}
 
     def track(self, records: Iterable[ConsumerRecord]) -> list[ConsumerRecord]:
         """Return the records with tickets. Call `room` for their partitions first."""
@@ -81,34 +130,46 @@ class Acknowledgements:
         for record in records:
             copy = tuple.__new__(TrackedRecord, record)
             copy._ticket = ticket = Ticket(record.offset)
-            self._windows[record[:2]].append(ticket)
+            self._windows[record[:2]].add(ticket)
             tracked.append(copy)
         return tracked
 
     def room(self, partition: TopicPartition, position: int) -> int:
         """Return how many records from `position` on may be tracked. Those that are read again get new tickets."""
-        window = self._windows.setdefault(partition, deque())
-        self.forget(partition, position)
-        while (oldest := self.oldest(partition)) is not None and len(window) >= self._window_records:
+        window = self._windows.get(partition) or self._windows.setdefault(partition, _Window())
+        window.read_from(position)
+        # Repeated seeks back must not collect a window each. One record is always allowed, so that the reading goes on.
+        limit = max(1, min(self._window_records, 2 * self._window_records - len(window.ahead)))
+        while (oldest := window.oldest()) is not None and len(window.read) >= limit:
             oldest.on_acknowledged = self._on_room
             # Another thread may have acknowledged it before it had the callback.
             if not oldest.is_acknowledged:
                 self._on_full(partition, oldest.offset)
-                break
-        return self._window_records - len(window)
+                return 0
+        return limit - len(window.read)
 
-    def oldest(self, partition: TopicPartition) -> Ticket | None:
-        """Return the ticket of the first record that is not acknowledged."""
+    def oldest_before(self, partition: TopicPartition, offset: int) -> Ticket | None:
+        """Return the ticket of the first record that is not acknowledged, if that record precedes `offset`."""
         window = self._windows.get(partition)
-        while window and window[0].is_acknowledged:
-            window.popleft()
-        return window[0] if window else None
+        if window is None or (ticket := window.oldest()) is None or ticket.offset >= offset:
+            return None
+        if ticket.is_sought_back:
+            self._on_skipped(partition, ticket.offset)
+        return ticket
+
+    def on_moved(self, partition: TopicPartition, position: int | None, *, may_skip: bool) -> None:
+        """Note a new position, None if it is not known yet. `may_skip` says whether it can pass existing records."""
+        if (window := self._windows.get(partition)) is not None:
+            window.has_jumped = may_skip
+            if position is not None:
+                window.go_back(position)
 
     def forget(self, partition: TopicPartition, first_offset: int) -> None:
-        """Ignore the acknowledgements of the records from `first_offset` on."""
+        """Undo `track` for the records from `first_offset` on, which were not returned."""
         window = self._windows.get(partition)
-        while window and window[-1].offset >= first_offset:
-            window.pop()
+        while window and window.read and window.read[-1].offset >= first_offset:
+            if (replaced := window.read.pop().replaced) is not None:
+                window.ahead.appendleft(replaced)
 
     def forget_partitions(self, partitions: Iterable[TopicPartition]) -> None:
         for partition in partitions:

@@ -312,6 +312,10 @@ class Fetcher:
             self._partitions[partition].resolving = True
         return due
 
+    @property
+    def resets_to_earliest(self) -> bool:
+        return self._settings.auto_offset_reset == EARLIEST
+
     def on_offset(self, partition: TopicPartition, target: int, offset: int) -> None:
         """Apply the result of looking up `target`. An offset of -1 (no record that recent) seeks to the end."""
         state = self._partitions.get(partition)

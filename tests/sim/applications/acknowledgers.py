@@ -79,9 +79,11 @@ class Member:
             consumer.pause(self.rng.choice(sorted(consumer.assignment)))
         if self.tasks and site.chance(0.05):
             self.rng.choice(list(self.tasks)).cancel()
-        if records and site.chance(0.05):
+        if records and site.chance(0.2):
             record = self.rng.choice(records)
             consumer.seek(record[:2], record.offset)
+            if site.chance(0.75):
+                consumer.seek(record[:2], max(each.offset for each in records if each[:2] == record[:2]) + 1)
         if site.chance(0.02):
             consumer.seek_to_committed()
         if self.has_given_up and not site.chance(0.8):

@@ -80,9 +80,10 @@ FAULTS = {
     "acknowledgers": [
         Fault("open records are committed", Progress.commit_acknowledged, "self.acknowledged()", "self.returned()"),
         Fault("a failed block acknowledges", TrackedRecord.__exit__, "exc_type is None", "True"),
-        Fault("the window has no limit", Acknowledgements.room, "self._window_records - len(window)", "500"),
+        Fault("the window has no limit", Acknowledgements.room, "limit - len(window.read)", "500"),
         Fault("no start is committed", Progress.commit_starts, "not self._new_starts", "True"),
         Fault("a pause keeps its tickets", Acknowledgements.forget, "window and ", "False and "),
+        Fault("a seek forward drops tickets", Acknowledgements.on_moved, "= may_skip", "= False"),
     ],
     "lone_reader": [
         Fault("a poll keeps the loop", Consumer._fill_for, "await self._cluster.background.let_run()", "pass"),

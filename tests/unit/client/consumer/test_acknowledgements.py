@@ -10,6 +10,7 @@ import pytest
 from client import Consumer, ConsumerRecord, DeserializationError, RebalanceListener
 from client.consumer import consumer as consumer_module
 from client.consumer import workers
+from client.consumer.acknowledgements import Acknowledgements
 from cluster.config.values import ConfigError
 from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.messages.offsets import OFFSET_COMMIT
@@ -20,9 +21,9 @@ from tests.unit.client.consumer.test_last_records import committed
 NEVER_MS = 10**8
 
 
-def explicit(fake, *partitions, wait_ms=0, **more):
+def explicit(fake, *partitions, wait_ms=0, reset="earliest", **more):
     consumer = Consumer(
-        settings(fake, max_poll_interval_ms=NEVER_MS),
+        settings(fake, max_poll_interval_ms=NEVER_MS, auto_offset_reset=reset),
         acknowledgement_mode="explicit",
         acknowledgement_wait_ms=wait_ms,
         **more,
@@ -122,6 +123,57 @@ def test_a_seek_keeps_earlier_records_open_but_not_those_that_were_never_returne
         assert committed(fake) == 3
 
     run(scenario)
+
+
+@pytest.mark.parametrize("back", ["seek", "seek_to_beginning", "rewind"])
+@pytest.mark.parametrize("read_again", [0, 1])
+def test_a_seek_back_and_forward_keeps_the_records_open_that_were_not_returned_again(back, read_again, caplog):
+    async def scenario(fake):
+        async with explicit(fake, A) as consumer:
+            old = await take(consumer, 3)
+            getattr(consumer, back)(*[A, 0] if back == "seek" else [])
+            for record in await take(consumer, read_again):
+                record.accept()
+            consumer.seek(A, 3)
+            assert consumer.consumed()[A].offset == read_again
+            if read_again or back != "seek_to_beginning":
+                assert f"commits of orders/0 stop at offset {read_again}" in caplog.text
+            fill(fake.topics["orders"].logs[0], "next")
+            for record in (await anext(consumer), *old[:2]):
+                record.accept()
+            assert consumer.consumed()[A].offset == 2
+            consumer.rewind()
+            for record in await take(consumer, 2):
+                record.accept()
+        assert committed(fake) == 4
+
+    run(scenario)
+
+
+@pytest.mark.parametrize(("policy", "offset"), [("earliest", 3), ("latest", 0)])
+def test_a_reset_after_a_rewind_passes_open_records_only_if_the_log_has_lost_them(policy, offset):
+    async def scenario(fake):
+        async with explicit(fake, A, reset=policy) as consumer:
+            consumer.seek(A, 0)
+            await take(consumer, 3)
+            fake.topics["orders"].logs[0].start = 3
+            consumer.rewind()
+            while await consumer.position(A) != 3:
+                await consumer.poll(1)
+        assert committed(fake) == offset
+
+    run(scenario)
+
+
+def test_repeated_seeks_back_do_not_collect_a_window_each():
+    acknowledgements, rooms = Acknowledgements(10, *[lambda *_: None] * 3), []
+    for position in (400, 300, 200, 100):
+        rooms.append(acknowledgements.room(A, position))
+        acknowledgements.track(
+            ConsumerRecord(*A, position + each, *[None] * (len(ConsumerRecord._fields) - 3))
+            for each in range(rooms[-1])
+        )
+    assert rooms == [10, 10, 1, 1]
 
 
 def test_a_full_window_pauses_only_its_partition_until_a_thread_acknowledges_the_oldest_record(caplog):
