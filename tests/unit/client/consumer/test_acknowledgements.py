@@ -176,6 +176,22 @@ def test_repeated_seeks_back_do_not_collect_a_window_each():
     assert rooms == [10, 10, 1, 1]
 
 
+@pytest.mark.parametrize("mode", ["explicit", "implicit"])
+def test_consumed_offsets_after_a_seek_are_not_committed_to_a_recreated_topic(mode):
+    async def scenario(fake):
+        async with Consumer(settings(fake, enable_auto_commit=False), acknowledgement_mode=mode) as consumer:
+            consumer.assign([A])
+            await anext(consumer)
+            consumer.seek(A, 0)
+            offsets = consumer.consumed()
+            assert consumer.group_metadata.topic_ids[A] == fake.topics["orders"].topic_id
+            fake.add_topic("orders")
+            await consumer.commit(offsets)
+        assert committed(fake) is None
+
+    run(scenario)
+
+
 def test_a_full_window_pauses_only_its_partition_until_a_thread_acknowledges_the_oldest_record(caplog):
     async def scenario(fake):
         async with explicit(fake, A, acknowledgement_window_records=2, fetch_max_bytes=1) as consumer:
