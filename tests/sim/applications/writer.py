@@ -21,13 +21,14 @@ class Sent:
     has_returned: bool = False
     has_raised: bool = False
     is_cut: bool = False
+    is_invalid: bool = False
     reports: list = field(default_factory=list)
 
 
 class Writer:
     def __init__(self, site, partitions, settings, scale):
         self.site, self.rng, self.partitions, self.settings = site, site.rng, partitions, settings
-        self.sent, self.scale = {}, scale
+        self.sent, self.scale, self.has_invalid_records = {}, scale, scale > 1 and site.chance(0.5)
         #: Each transaction's sends, and whether it was committed; None if that was not reported.
         self.transactions = []
 
@@ -37,6 +38,9 @@ class Writer:
         group.append(sent)
         topic, number = self.rng.choice(self.partitions)
         place = self.rng.choice(({"partition": number}, {"key": str(number), "headers": {"a": "b"}}, {}))
+        if self.has_invalid_records and self.site.chance(0.03):
+            # A topic refuses a timestamp that is more than an hour ahead.
+            sent.is_invalid, place = True, place | {"timestamp_ms": 2**42}
 
         def report(metadata, _error):
             sent.reports.append(metadata)
@@ -137,6 +141,7 @@ class Writer:
             last[order] = record.value
         for value, sent in self.sent.items():
             assert not (sent.has_raised and value in stored), "a send has raised, and its record is stored"
+            assert not (sent.is_invalid and (value in stored or any(sent.reports))), "an invalid record is accepted"
             assert len(sent.reports) == 1 or not sent.has_returned, "a record has no report, or two"
             if any(sent.reports) and not self.transactions:
                 assert value in stored, "an acknowledged record is not stored"
