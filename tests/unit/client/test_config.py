@@ -29,7 +29,8 @@ def test_the_key_tables_match_the_config_fields() -> None:
         (PRODUCER_KEYS, ProducerConfig),
         (CONSUMER_KEYS, ConsumerConfig),
     ):
-        assert {name.replace(".", "_") for name in keys} == {field.name for field in fields(settings)}
+        derived = {"grown_batch_size"}
+        assert {name.replace(".", "_") for name in keys} == {field.name for field in fields(settings)} - derived
 
 
 def test_the_defaults_match_kafka() -> None:
