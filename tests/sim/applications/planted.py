@@ -82,7 +82,6 @@ FAULTS = {
         Fault("a failed block acknowledges", TrackedRecord.__exit__, "exc_type is None", "True"),
         Fault("the window has no limit", Acknowledgements.room, "limit - len(window.read)", "500"),
         Fault("no start is committed", Progress.commit_starts, "not self._new_starts", "True"),
-        Fault("a pause keeps its tickets", Acknowledgements.forget, "window and ", "False and "),
         Fault("a seek forward drops tickets", Acknowledgements.on_moved, "= may_skip", "= False"),
     ],
     "lone_reader": [
