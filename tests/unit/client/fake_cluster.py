@@ -131,7 +131,7 @@ class FakeLog:
     aborted: list[tuple[int, int]] = field(default_factory=list)
     #: The next expected sequence number, by (producer id, epoch).
     sequences: dict[tuple[int, int], int] = field(default_factory=dict)
-    duplicates: dict[tuple[int, int, int], int] = field(default_factory=dict)
+    duplicates: dict[tuple[int, int, int, int], int] = field(default_factory=dict)
     #: The end offset of each truncated leader epoch.
     diverged: dict[int, int] = field(default_factory=dict)
     last_stable: int | None = None
@@ -143,13 +143,13 @@ class FakeLog:
             return -ErrorCode.CORRUPT_MESSAGE
         if header.producer_id >= 0:
             producer = (header.producer_id, header.producer_epoch)
-            known = self.duplicates.get((*producer, header.base_sequence))
+            known = self.duplicates.get((*producer, header.base_sequence, header.record_count))
             if known is not None:
                 return known
             if self.sequences.get(producer, 0) != header.base_sequence:
                 return -ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
             self.sequences[producer] = header.base_sequence + header.record_count
-            self.duplicates[(*producer, header.base_sequence)] = self.end
+            self.duplicates[(*producer, header.base_sequence, header.record_count)] = self.end
         base = self.end
         stamp(batch, base, self.leader_epoch)
         self.batches.append(batch)

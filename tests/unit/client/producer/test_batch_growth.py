@@ -14,6 +14,7 @@ from cluster.host.clock import SystemClock
 from cluster.ids import TopicPartition
 from cluster.wire.codec import records_view
 from cluster.wire.messages.produce import PRODUCE
+from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.unit.client.fake_cluster import answer_produce
 from tests.unit.client.producer.test_producer import refusal, run
 
@@ -166,3 +167,36 @@ def test_batches_grow_only_as_far_as_the_link_carries_them_in_time(bytes_per_ms,
             accumulator.note_round_trip(batches[0], now_ms)
             accumulator.on_acknowledged(batches[0])
     assert min(250_000, bytes_per_ms * timeout_ms // 20) < max(sent) < bytes_per_ms * timeout_ms
+
+
+@known_fault
+def test_queued_batches_are_small_enough_for_a_link_that_has_slowed_down():
+    config = producer_config({"bootstrap.servers": "host:1", "linger.ms": 0})
+    accumulator, partition, now_ms = Accumulator(_accumulator_settings(config)), TopicPartition("a", 0), 0
+    accumulator.set_producer_id(ProducerId(1, 0))
+    for bytes_per_ms in (10_000, 10_000, 5):
+        for value in VALUES[:300]:
+            accumulator.append(partition, (None, value, 0, ()), now_ms)
+        while batches := accumulator.drain([partition], 2**20, now_ms):
+            now_ms += (duration_ms := batches[0].builder_size_bytes // bytes_per_ms)
+            assert duration_ms < config.request_timeout_ms, KNOWN_FAULT
+            accumulator.note_round_trip(batches[0], now_ms)
+            accumulator.on_acknowledged(batches[0])
+
+
+@known_fault
+@pytest.mark.parametrize("code", [ErrorCode.INVALID_TIMESTAMP, ErrorCode.MESSAGE_TOO_LARGE])
+def test_a_written_batch_whose_retry_is_refused_is_not_duplicated(code):
+    def write_and_time_out(broker, request):
+        answer_produce(broker, request)
+        return refusal(ErrorCode.REQUEST_TIMED_OUT)(broker, request)
+
+    async def scenario(fake, producer):
+        log = fake.add_topic("orders").logs[0]
+        fake.script(PRODUCE, write_and_time_out, refusal(code))
+        for value in VALUES[:20]:
+            await producer.send("orders", value, on_delivery=lambda *_: None)
+        await producer.flush()
+        assert [value for _, value in log.records()] == VALUES[:20], KNOWN_FAULT
+
+    run(scenario, brokers=1, linger_ms=100)
