@@ -24,6 +24,8 @@ SAMPLE = {"offsets are late": ("kafkajs", "confluent-kafka"), "the controller is
 ACCEPTED = {
     "a broker is cut off": {"kcat consume": "fails", "kcat transact": "fails"},
     "a broker stalls": {"kafkajs sends": "fails", "older-sarama sends": "fails"},
+    # A bug of the client, which Kafka's runs hit less often: see docs/clients.md.
+    "a broker starts slowly": {"platformatic sends": "breaks"},
 }
 #: Late offsets do not concern a plain producer.
 STATES_OF_SENDS = [name for name, state in STATES.items() if not state.offsets_delay_s]
