@@ -24,7 +24,7 @@ SAMPLE = {"offsets are late": ("kafkajs", "confluent-kafka"), "the controller is
 ACCEPTED = {
     "a broker is cut off": {"kcat consume": "fails", "kcat transact": "fails"},
     "a broker stalls": {"kafkajs sends": "fails", "older-sarama sends": "fails"},
-    # A bug of the client, which Kafka's runs hit less often: see docs/clients.md.
+    # A bug of the client that depends on timing, and occurs with Kafka too: see docs/clients.md.
     "a broker starts slowly": {"platformatic sends": "breaks"},
 }
 #: Late offsets do not concern a plain producer.
