@@ -173,6 +173,9 @@ class Dialer:
                 # An older broker does not tell its id, so it can be recognized only if there is no other.
                 is_broker = await identify(connection) == (self.cluster_id, [node_id])
             if not is_broker:
+                if endpoint in self._reached.values():
+                    # The cluster may have been created again, and the next attempt must expect its id.
+                    await self._ask_bootstrap()
                 raise disconnected(f"broker {endpoint}", f"this is not broker {node_id}")
         return connection
 

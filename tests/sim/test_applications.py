@@ -10,13 +10,15 @@ from tests.sim.applications.planted import FAULTS, THREAD_FAULTS
 from tests.sim.applications.seeds import name_of, run_seed
 
 IS_ALL = os.environ.get(LEVEL_VARIABLE) == ALL
+#: In seed 7992, a cluster behind a mapped port is created again while a consumer looks for its coordinator.
+SEEDS = [*range(400 if IS_ALL else 40), 7992]
 
 
 def each_of(faults):
     return [pytest.param(name, fault, id=fault.name) for name in faults for fault in faults[name]]
 
 
-@pytest.mark.parametrize("seed", range(400 if IS_ALL else 40), ids=lambda seed: f"{name_of(seed)}-{seed}")
+@pytest.mark.parametrize("seed", SEEDS, ids=lambda seed: f"{name_of(seed)}-{seed}")
 def test_an_application_keeps_its_model(seed):
     run_seed(seed)
 
