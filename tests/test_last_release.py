@@ -42,7 +42,11 @@ def run_tests(checkout, scratch, *selection):
 
 @pytest.fixture(scope="module")
 def checkout(tmp_path_factory):
-    return checkout_of(LAST_RELEASE, tmp_path_factory.mktemp("checkout"))
+    directory = checkout_of(LAST_RELEASE, tmp_path_factory.mktemp("checkout"))
+    # The test of a known issue of that release may pass now.
+    marks = directory / "tests/known_faults.py"
+    marks.write_text(marks.read_text().replace("strict=True", "strict=False"))
+    return directory
 
 
 @pytest.mark.parametrize("file", FILES.split())
