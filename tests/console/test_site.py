@@ -2,8 +2,6 @@
 
 from pathlib import Path
 
-from tests.console.test_page import browser as browser
-
 SITE = Path(__file__).parents[2] / "build" / "site"
 OVERFLOWING_TABLES = """() => [...document.querySelectorAll("article table")]
     .filter((table) => table.getBoundingClientRect().right > table.closest("article").getBoundingClientRect().right + 1)
