@@ -131,6 +131,26 @@ class PartitionLag:
         return max(0, self.end - self.committed.offset)
 
 
+def partition_lags(
+    group: GroupDescription,
+    committed: Mapping[TopicPartition, OffsetAndMetadata],
+    starts: Mapping[TopicPartition, int],
+    ends: Mapping[TopicPartition, int],
+) -> list[PartitionLag]:
+    """Return the lag in every partition that has a committed offset or is assigned, sorted by partition."""
+    owners = {partition: member for member in group.members for partition in member.assignment}
+    return [
+        PartitionLag(
+            partition=key,
+            committed=committed.get(key),
+            end=ends.get(key),
+            member=owners.get(key),
+            start=starts.get(key),
+        )
+        for key in sorted({*committed, *owners})
+    ]
+
+
 class GroupAdmin(AdminCalls):
     """Lists, describes and changes groups and their offsets."""
 
@@ -286,8 +306,7 @@ class GroupAdmin(AdminCalls):
         if isinstance(description, KafkaError):
             raise description
         committed = await self.list_group_offsets(group_id, timeout_ms=deadline.remaining_ms())
-        owners = {partition: member for member in description.members for partition in member.assignment}
-        partitions = sorted({*committed, *owners})
+        partitions = sorted(set(committed).union(*(member.assignment for member in description.members)))
         self._track(partition.topic for partition in partitions)
         # A lookup in a partition without a leader would be retried until the deadline.
         offline = await self._without_leader({partition.topic for partition in partitions}, deadline)
@@ -298,16 +317,7 @@ class GroupAdmin(AdminCalls):
             return {key: each.offset for key, each in found.items() if not isinstance(each, KafkaError)}
 
         ends, starts = await offsets_at(LATEST), await offsets_at(EARLIEST)
-        return [
-            PartitionLag(
-                partition=partition,
-                committed=committed.get(partition),
-                end=ends.get(partition),
-                member=owners.get(partition),
-                start=starts.get(partition),
-            )
-            for partition in partitions
-        ]
+        return partition_lags(description, committed, starts, ends)
 
     # Requests.
 

@@ -6,14 +6,14 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from client.admin.admin import Admin
-from client.admin.groups import GroupDescription, GroupListing, PartitionLag
+from client.admin.groups import GroupDescription, GroupListing, PartitionLag, partition_lags
 from client.admin.share_groups import ShareProgress
 from client.errors import failure
 from client.network.metadata import TopicMetadata
 from client.offsets import OffsetAndMetadata
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
-from tools.reports.groups import is_partial
+from tools.reports.groups import is_partial, total_lag
 from tools.reports.offset_ranges import OffsetRanges, read_ranges
 
 _CONCURRENCY_MAX: Final = 16
@@ -32,7 +32,7 @@ class GroupLag:
 
     @property
     def total(self) -> int:
-        return sum(each.lag or 0 for each in self.lags) + sum(each.lag or 0 for each in self.progress)
+        return total_lag(self.lags) + sum(each.lag or 0 for each in self.progress)
 
     @property
     def is_partial(self) -> bool:
@@ -151,15 +151,5 @@ def _lag(positions: _Positions, ranges: OffsetRanges, filled: Mapping[str, Colle
     lag = GroupLag(topics=topics, progress=positions.progress, left_out=left_out)
     if positions.group.type == "share":
         return lag
-    owners = {key: member for member in positions.group.members for key in member.assignment}
-    lags = (
-        PartitionLag(
-            partition=key,
-            committed=positions.committed.get(key),
-            end=ranges.ends.get(key),
-            member=owners.get(key),
-            start=ranges.starts.get(key),
-        )
-        for key in sorted(partitions)
-    )
+    lags = partition_lags(positions.group, positions.committed, ranges.starts, ranges.ends)
     return replace(lag, lags=tuple(lags))
