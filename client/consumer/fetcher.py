@@ -479,7 +479,7 @@ class Fetcher:
             if room is not None and state.buffer and state.position is not None and not state.paused:
                 limits[partition] = room(partition, state.position)
                 state.is_throttled = not limits[partition]
-            if state.paused or state.is_throttled:
+            if not state.is_active:
                 continue
             if state.buffer:
                 budget.remaining_bytes -= state.buffer[0].decoded_bytes
