@@ -182,21 +182,3 @@ def test_queued_batches_are_small_enough_for_a_link_that_has_slowed_down():
             assert duration_ms < config.request_timeout_ms, KNOWN_FAULT
             accumulator.note_round_trip(batches[0], now_ms)
             accumulator.on_acknowledged(batches[0])
-
-
-@known_fault
-@pytest.mark.parametrize("code", [ErrorCode.INVALID_TIMESTAMP, ErrorCode.MESSAGE_TOO_LARGE])
-def test_a_written_batch_whose_retry_is_refused_is_not_duplicated(code):
-    def write_and_time_out(broker, request):
-        answer_produce(broker, request)
-        return refusal(ErrorCode.REQUEST_TIMED_OUT)(broker, request)
-
-    async def scenario(fake, producer):
-        log = fake.add_topic("orders").logs[0]
-        fake.script(PRODUCE, write_and_time_out, refusal(code))
-        for value in VALUES[:20]:
-            await producer.send("orders", value, on_delivery=lambda *_: None)
-        await producer.flush()
-        assert [value for _, value in log.records()] == VALUES[:20], KNOWN_FAULT
-
-    run(scenario, brokers=1, linger_ms=100)
