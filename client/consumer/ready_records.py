@@ -78,11 +78,11 @@ class ReadyRecords:
 
     def next_offsets(self) -> dict[TopicPartition, int]:
         """Return the offset of the first record of each partition that has any."""
-        return _first_offsets(self.records.copy())
+        return first_offsets(self.records.copy())
 
     def offsets_in_hand(self) -> dict[TopicPartition, int]:
         """Like `next_offsets`, for the records in hand."""
-        return _first_offsets([record for record in self.in_hand if id(record) not in self._discarded])
+        return first_offsets([record for record in self.in_hand if id(record) not in self._discarded])
 
     def discard(self, is_discarded: Callable[[tuple[str, int]], bool]) -> dict[TopicPartition, int]:
         """Remove the records of some partitions. Return the first offset of each that was not in hand."""
@@ -104,10 +104,10 @@ class ReadyRecords:
         with suppress(IndexError):
             rest.extendleft(iter(self.records.pop, None))
         self.records.extend([record for record in rest if not is_removed(record[:2])])
-        return _first_offsets([record for record in rest if is_removed(record[:2])])
+        return first_offsets([record for record in rest if is_removed(record[:2])])
 
 
-def _first_offsets(records: Sequence[ConsumerRecord]) -> dict[TopicPartition, int]:
+def first_offsets(records: Sequence[ConsumerRecord]) -> dict[TopicPartition, int]:
     offsets: dict[TopicPartition, int] = {}
     for partition, run in groupby(records, itemgetter(0, 1)):
         offsets.setdefault(TopicPartition(*partition), next(run).offset)

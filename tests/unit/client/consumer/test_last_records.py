@@ -11,7 +11,6 @@ import pytest
 
 from client import Consumer, RebalanceListener
 from cluster.config.values import ConfigError
-from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.unit.client.consumer.test_consumer import fill
 from tests.unit.client.consumer.test_group_consumer import A, B, run, settings
 
@@ -320,7 +319,6 @@ def test_a_late_mark_of_a_deleted_topic_skips_no_unread_record_of_the_new_topic(
     run(scenario)
 
 
-@known_fault
 def test_a_late_mark_of_a_deleted_topic_commits_no_unmarked_record_of_the_new_topic():
     async def scenario(fake):
         async with Consumer(settings(fake, enable_auto_offset_store=False)) as consumer:
@@ -331,7 +329,7 @@ def test_a_late_mark_of_a_deleted_topic_commits_no_unmarked_record_of_the_new_to
             consumer.store_offsets(last)
             fill(log, "second")
             assert [record.value for record in await consumer.poll(60_000)] == [b"second"]
-        assert committed(fake) is None, KNOWN_FAULT
+        assert committed(fake) is None
 
     run(scenario)
 
