@@ -13,6 +13,7 @@ Source: the protocol guide; KIP-35 and KIP-511 (ApiVersions), KIP-368 (re-authen
 import asyncio
 import os
 import ssl
+import sys
 from collections import deque
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
@@ -82,6 +83,7 @@ class _InFlight:
     decode: Callable[[memoryview], Response]
     future: "asyncio.Future[Any]"
     timer: Timer
+    extra_ms: int
 
 
 class _HeldRequest(NamedTuple):
@@ -172,6 +174,8 @@ class Connection:
         #: Finalized feature levels from this broker's ApiVersions response. A higher epoch means newer levels.
         self.features: Mapping[str, int] = {}
         self.features_epoch = -1
+        #: The sum of `extra_ms` of the unanswered requests.
+        self._extra_ms = 0
         self._in_flight: deque[_InFlight] = deque()
         self._next_correlation_id = 0
         self._transport: asyncio.Transport | None = None
@@ -273,17 +277,33 @@ class Connection:
         return high
 
     def start(
-        self, request: Request[ResponseT], *, timeout_ms: int | None = None, version_max: int | None = None
+        self,
+        request: Request[ResponseT],
+        *,
+        timeout_ms: int | None = None,
+        version_max: int | None = None,
+        extra_ms: int = 0,
+        wait_ms_max: int = sys.maxsize,
     ) -> "asyncio.Future[ResponseT]":
         """Send `request` and return a future for its response. Requests are sent in call order.
 
         The future fails with ClientError: NETWORK_EXCEPTION, REQUEST_TIMED_OUT after `timeout_ms` (default:
         request.timeout.ms), or CORRUPT_MESSAGE. Raises ClientError immediately if the connection is closed or the
         broker does not support the API. Cancelling the future leaves the connection usable.
+
+        `extra_ms` is time for the transfer of a large request. It extends the timeout of this request and of those that
+        wait behind it, each up to its own `wait_ms_max`.
         """
         version = self.version_for(request.api, version_max)
         response_type: type[ResponseT] = request.api.response  # type: ignore[assignment]
-        return self._start(request, version, timeout_ms, lambda frame: decode_response(response_type, version, frame))
+        return self._start(
+            request,
+            version,
+            timeout_ms,
+            lambda frame: decode_response(response_type, version, frame),
+            extra_ms=extra_ms,
+            wait_ms_max=wait_ms_max,
+        )
 
     async def call(
         self, request: Request[ResponseT], *, timeout_ms: int | None = None, version_max: int | None = None
@@ -321,11 +341,15 @@ class Connection:
         decode: Callable[[memoryview], Response],
         *,
         is_login: bool = False,
+        extra_ms: int = 0,
+        wait_ms_max: int = sys.maxsize,
     ) -> "asyncio.Future[Any]":
         if self.in_flight >= IN_FLIGHT_MAX:
             raise disconnected(self._subject, f"{IN_FLIGHT_MAX} requests are already in flight")
         correlation_id, buffers = self._encode(request, version)
         wait_ms = self._settings.request_timeout_ms if timeout_ms is None else timeout_ms
+        self._extra_ms += extra_ms
+        wait_ms = min(wait_ms + self._extra_ms, wait_ms_max)
         label = f"{request.api.name} v{version}"
         future: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
         pending = _InFlight(
@@ -334,6 +358,7 @@ class Connection:
             decode=decode,
             future=future,
             timer=self._clock.call_later_ms(wait_ms, lambda: self._on_timeout(future, label, wait_ms)),
+            extra_ms=extra_ms,
         )
         if is_login:
             self._write(buffers, pending)
@@ -593,6 +618,7 @@ class Connection:
             self._fail("the broker sent a response without a request")
             return
         pending = self._in_flight.popleft()
+        self._extra_ms -= pending.extra_ms
         pending.timer.cancel()
         if self._all_responses_received is not None and not self._in_flight and not self._all_responses_received.done():
             self._all_responses_received.set_result(None)

@@ -2,7 +2,8 @@
 
 Most of a send's cost is per batch, so a partition under load gets larger batches. A topic may refuse those, and a
 refused batch must be sent again in parts. So only one batch at a time is larger than any that the leader has accepted.
-A batch that has timed out cannot be split, as it may be written. So the measured speed of the link limits the size too.
+A batch that has timed out cannot be split, as it may be written. So the measured speed of the link limits the size too,
+and if the link slows down after a batch has grown, that batch gets more time.
 """
 
 from typing import Final
@@ -14,7 +15,15 @@ _TIMEOUT_DIVISOR: Final = 10
 
 
 class BatchGrowth:
-    __slots__ = ("_accepted_bytes", "_bytes_max", "_bytes_min", "_timely_bytes", "_timeout_ms", "_trial")
+    __slots__ = (
+        "_accepted_bytes",
+        "_bytes_max",
+        "_bytes_min",
+        "_timely_bytes",
+        "_timeout_factor",
+        "_timeout_ms",
+        "_trial",
+    )
 
     def __init__(self, bytes_min: int, bytes_max: int, request_timeout_ms: int) -> None:
         self._bytes_min = bytes_min
@@ -24,6 +33,8 @@ class BatchGrowth:
         self._timeout_ms = request_timeout_ms
         #: The size that the link carries in time.
         self._timely_bytes = request_timeout_ms * _FIRST_BYTES_PER_MS
+        #: A grown batch may take so many times request.timeout.ms.
+        self._timeout_factor = 1
         #: The number of the pending batch that may exceed `_accepted_bytes`.
         self._trial: int | None = None
 
@@ -46,6 +57,26 @@ class BatchGrowth:
     def on_round_trip(self, size_bytes: int, duration_ms: int) -> None:
         """The duration includes the wait behind other batches, so the estimate errs towards small batches."""
         self._timely_bytes = size_bytes * self._timeout_ms // (_TIMEOUT_DIVISOR * max(1, duration_ms))
+        if self._timely_bytes * _TIMEOUT_DIVISOR >= self._bytes_max:
+            self._timeout_factor = 1
+
+    def on_timeout(self, size_bytes: int) -> None:
+        """The time only doubles, because the cause may be a dead connection, which a longer wait does not help."""
+        if self._has_grown(size_bytes):
+            self._timely_bytes = 0
+            self._timeout_factor = min(2 * self._timeout_factor, self._small_batches_in(self._bytes_max))
+
+    def extra_ms(self, size_bytes: int) -> int:
+        """Return the time to add to request.timeout.ms. It is at most what small batches of these records would get."""
+        if not self._has_grown(size_bytes):
+            return 0
+        return (min(self._timeout_factor, self._small_batches_in(size_bytes)) - 1) * self._timeout_ms
+
+    def _has_grown(self, size_bytes: int) -> bool:
+        return self._bytes_min < min(size_bytes, self._bytes_max)
+
+    def _small_batches_in(self, size_bytes: int) -> int:
+        return -(-size_bytes // self._bytes_min)
 
     def on_too_large(self, size_bytes: int) -> None:
         """A size that was accepted before may be refused too: the topic's limit or the compression ratio can change."""

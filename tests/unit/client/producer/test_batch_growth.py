@@ -14,7 +14,6 @@ from cluster.host.clock import SystemClock
 from cluster.ids import TopicPartition
 from cluster.wire.codec import records_view
 from cluster.wire.messages.produce import PRODUCE
-from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.unit.client.fake_cluster import answer_produce
 from tests.unit.client.producer.test_producer import refusal, run
 
@@ -169,16 +168,21 @@ def test_batches_grow_only_as_far_as_the_link_carries_them_in_time(bytes_per_ms,
     assert min(250_000, bytes_per_ms * timeout_ms // 20) < max(sent) < bytes_per_ms * timeout_ms
 
 
-@known_fault
-def test_queued_batches_are_small_enough_for_a_link_that_has_slowed_down():
-    config = producer_config({"bootstrap.servers": "host:1", "linger.ms": 0})
-    accumulator, partition, now_ms = Accumulator(_accumulator_settings(config)), TopicPartition("a", 0), 0
-    accumulator.set_producer_id(ProducerId(1, 0))
-    for bytes_per_ms in (10_000, 10_000, 5):
-        for value in VALUES[:300]:
-            accumulator.append(partition, (None, value, 0, ()), now_ms)
-        while batches := accumulator.drain([partition], 2**20, now_ms):
-            now_ms += (duration_ms := batches[0].builder_size_bytes // bytes_per_ms)
-            assert duration_ms < config.request_timeout_ms, KNOWN_FAULT
-            accumulator.note_round_trip(batches[0], now_ms)
-            accumulator.on_acknowledged(batches[0])
+def test_a_grown_batch_gets_twice_the_time_after_each_timeout_until_the_link_is_fast_again():
+    growth, extra = BatchGrowth(100, 1600, 1000), []
+    growth.on_timeout(100)
+    for _ in range(6):
+        extra.append(growth.extra_ms(1600))
+        growth.on_timeout(1600)
+    assert extra == [0, 1000, 3000, 7000, 15_000, 15_000]
+    assert (growth.extra_ms(100), growth.extra_ms(250), growth.limit_for(0)) == (0, 2000, 100)
+    growth.on_round_trip(1600, 9000)
+    assert growth.extra_ms(1600) == 15_000
+    growth.on_round_trip(1600, 900)
+    assert growth.extra_ms(1600) == 0
+
+
+def test_a_large_record_gets_no_more_time_if_batches_do_not_grow():
+    growth = BatchGrowth(0, 0, 1000)
+    growth.on_timeout(5000)
+    assert growth.extra_ms(5000) == 0

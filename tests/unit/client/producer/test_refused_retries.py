@@ -13,6 +13,7 @@ from cluster.ids import TopicPartition
 from cluster.records.batch import parse_header
 from cluster.records.record import decode_records
 from cluster.wire.messages.produce import PRODUCE
+from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.unit.client.fake_cluster import FakeLog, answer_produce
 from tests.unit.client.producer.test_batch_growth import VALUES, sizes
 from tests.unit.client.producer.test_producer import refusal, run
@@ -102,3 +103,10 @@ def test_all_records_are_acknowledged_if_each_fits_a_constant_limit():
     for seed in range(100):
         values, stored, acknowledged = exchange(Random(seed), (20, 200), (400,), 0.2)
         assert (stored, sorted(acknowledged)) == (values, list(enumerate(values))), seed
+
+
+@known_fault
+def test_an_oversized_record_fails_no_other_record_when_responses_are_lost():
+    for seed in range(100):
+        values, stored, _ = exchange(Random(seed), (20, 200, 600), (400,), 0.2)
+        assert stored == [each for each in values if len(each) < 400], KNOWN_FAULT
