@@ -78,7 +78,7 @@ help:
 
 ### More tests
 .PHONY: gate test-all test-long test-long-timed test-long-untimed e2e console package test-compiled
-.PHONY: newest-applications fuzz sanitize coverage soak chaos chaos-smoke interop same-faults compose chart helm
+.PHONY: newest-applications fuzz sanitize coverage soak chaos chaos-smoke interop same-faults kafka-tests compose chart helm
 
 # A missing client or right then fails its piece, instead of skipping tests.
 gate test-all: export CI := true
@@ -156,6 +156,10 @@ interop: $(VENV)/development
 same-faults: $(VENV)/development
 	tests/interop/install.sh --all
 	$(BIN)/pytest -m long tests/interop/test_same_faults.py tests/interop/test_forgotten_producers.py
+
+## Apache Kafka's own integration tests, in over an hour (Linux, JDK 17, Maven); PICK=regex JOBS=n AGAIN=unexpected
+kafka-tests: $(VENV)/development
+	@$(BIN)/python -m tests.kafka_suite --pick='$(value PICK)' $(if $(JOBS),--jobs $(JOBS)) $(if $(AGAIN),--again $(AGAIN))
 
 ## docker-compose: three containers, one killed under load; Testcontainers; PICK=java COMPILED=1
 compose: $(VENV)/development

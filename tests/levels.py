@@ -57,6 +57,8 @@ _BY_FILE = "{pytest} -n 3 --dist loadfile --no-loadscope-reorder"
 _WITH_CLIENTS = f"tests/interop/install.sh && {_BY_FILE}"
 _WITH_ALL_CLIENTS = f"tests/interop/install.sh --all && {_BY_FILE}"
 
+#: The unit tests of `make soak` and `make kafka-tests`. The latter takes too long to be a piece itself.
+_HARNESSES = ("tests/soak", "tests/kafka_suite")
 _UNTIMED_UNITS = _in(
     "unit",
     """broker/coordinator broker/log broker/maintenance cluster/metadata cluster/wire
@@ -122,7 +124,7 @@ PIECES = (
     Piece("promises", QUICK, "{pytest} -n 2 --dist loadfile --no-loadscope-reorder", ("tests/e2e",), mark="promise"),
     # Two processes without xdist, whose workers would each collect all tests.
     Piece("server-units", QUICK, tests=_in("unit", "broker controller node testkit tools"), without=_LONG, lane="2"),
-    Piece("other-units", QUICK, tests=("tests/test_tidy.py", "tests/soak", "tests/unit"), without=_LONG, lane="3"),
+    Piece("other-units", QUICK, tests=("tests/test_tidy.py", *_HARNESSES, "tests/unit"), without=_LONG, lane="3"),
     Piece("proto", GATE, "make proto && git diff --exit-code -- cluster/rpc"),
     Piece("lint", GATE, "make lint", lane=BACKGROUND),
     Piece("site", GATE, "make site", lane=BACKGROUND),
