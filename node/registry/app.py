@@ -95,6 +95,7 @@ class App:
             # confluent-kafka-python sends the first header only with a body.
             accepts_new_fields=headers.get("confluent-accept-unknown-properties", "").lower() == "true"
             or "confluent-client-version" in headers,
+            client=headers.get("confluent-client-version") or headers.get("user-agent", ""),
         )
         if route.action is Action.DESCRIBE:
             return route.respond(call)

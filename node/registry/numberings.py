@@ -19,20 +19,28 @@ from node.registry.state import State
 #: Companion versions must not make a batch too large for the default `max.message.bytes`. The next registration of
 #: the same file stores those that did not fit.
 _BATCH_BYTES_MAX: Final = 1_000_000
+#: Confluent's JavaScript serializer sends the same descriptor as Python's, but its indexes skip the entries of maps.
+#: Its early releases name only their HTTP library.
+_JAVASCRIPT_CLIENTS: Final = ("javascript/", "axios/")
 
 
 class Numberings:
     """The numberings of one subject, in a state that does not change while this object is in use."""
 
-    def __init__(self, state: State, cache: SchemaCache, subject: str, warn: Callable[[str], None]) -> None:
+    def __init__(
+        self, state: State, cache: SchemaCache, subject: str, warn: Callable[[str], None], *, client: str
+    ) -> None:
         self._state = state
         self._cache = cache
         self._subject = subject
         self._warn = warn
+        self._skips_entries = client.startswith(_JAVASCRIPT_CLIENTS)
         self._companions = companions.of_subject(state, subject)
 
     def choose(self, version: Entry, written: Content) -> Entry:
         """Return `version` with the id that has the indexes of `written`, or else with its own id and a warning."""
+        if self._skips_entries and (schema := self._parse(written)).counts_entries:
+            written = replace(written, text=schema.descriptor_text(skips_entries=True))
         if written.text == version.content.text:
             return version
         wanted = self._parse(written).indexes()

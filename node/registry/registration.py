@@ -39,12 +39,20 @@ class Subject:
     """One subject in a state that does not change while this object is in use."""
 
     def __init__(
-        self, state: State, cache: SchemaCache, name: str, warn: Callable[[str], None], *, normalize: bool
+        self,
+        state: State,
+        cache: SchemaCache,
+        name: str,
+        warn: Callable[[str], None],
+        *,
+        normalize: bool,
+        client: str = "",
     ) -> None:
         self._state = state
         self._cache = cache
         self._name = name
         self._warn = warn
+        self._client = client
         self._context = subjects.context_of(name)
         self._config = config_in_scope(state, name)
         self._client_normalizes = normalize
@@ -259,7 +267,7 @@ class Subject:
         """Protobuf's library is imported with the first schema that needs it."""
         from node.registry.numberings import Numberings
 
-        return Numberings(self._state, self._cache, self._name, self._warn)
+        return Numberings(self._state, self._cache, self._name, self._warn, client=self._client)
 
     def _check(self, content: Content, earlier: list[Entry]) -> list[str]:
         level = self._config["compatibilityLevel"]

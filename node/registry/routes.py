@@ -60,6 +60,8 @@ class Call:
     body: Json
     #: Whether the client ignores fields that it does not know. Older ones fail on such fields.
     accepts_new_fields: bool
+    #: The header Confluent-Client-Version, such as `python/2.16.2`, or else User-Agent.
+    client: str = ""
 
     @property
     def subject(self) -> str:
@@ -395,7 +397,9 @@ def _prefix(call: Call, prefix: str) -> str:
 
 
 def _subject(call: Call) -> Subject:
-    return Subject(call.state, call.cache, call.subject, call.warn, normalize=call.flag("normalize"))
+    return Subject(
+        call.state, call.cache, call.subject, call.warn, normalize=call.flag("normalize"), client=call.client
+    )
 
 
 def _version(call: Call) -> Entry:

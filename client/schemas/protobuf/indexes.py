@@ -31,6 +31,13 @@ def counts_entries(messages: Iterable[DescriptorProto]) -> bool:
     return False
 
 
+def move_entries_last(messages: Iterable[DescriptorProto]) -> None:
+    """Put the map entries after the other nested messages, at any depth, so that no index counts an entry."""
+    for message in messages:
+        message.nested_type.sort(key=lambda each: each.options.map_entry)
+        move_entries_last(message.nested_type)
+
+
 def has_groups(parent: File | Message) -> bool:
     return any(each.group for each in declared_fields(parent)) or any(map(has_groups, parent.messages))
 

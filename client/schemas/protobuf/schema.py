@@ -4,6 +4,7 @@ import base64
 import re
 import sys
 from collections.abc import Mapping
+from copy import deepcopy
 from typing import Final, Self
 
 from google.protobuf.descriptor import FileDescriptor
@@ -13,7 +14,15 @@ from client.schemas.protobuf.built_in import TEXTS, WELL_KNOWN
 from client.schemas.protobuf.compatibility import incompatibilities
 from client.schemas.protobuf.elements import File
 from client.schemas.protobuf.from_descriptor import from_descriptor
-from client.schemas.protobuf.indexes import Indexes, counts_entries, has_groups, indexes_of, place_entries, place_groups
+from client.schemas.protobuf.indexes import (
+    Indexes,
+    counts_entries,
+    has_groups,
+    indexes_of,
+    move_entries_last,
+    place_entries,
+    place_groups,
+)
 from client.schemas.protobuf.linker import ROOT, Linked, is_descriptor, link
 from client.schemas.protobuf.normalize import normalize as sort_file
 from client.schemas.protobuf.parser import parse_file
@@ -77,7 +86,7 @@ class ProtobufSchema:
 
     def descriptor_text(self, *, normalize: bool = False, skips_entries: bool = False) -> str:
         """Return the text of the descriptor. With `skips_entries`, no index counts the entry message of a map."""
-        return print_file(self._resolved(normalize, keeps_indexes=not (skips_entries and self.counts_entries)))
+        return print_file(self._resolved(normalize, keeps_indexes=True, skips_entries=skips_entries))
 
     def normalized(self, *, sorts_values: bool = True) -> str:
         return self.descriptor_text(normalize=True)
@@ -109,8 +118,12 @@ class ProtobufSchema:
         """A map whose index is only in a comment has another index for other readers of the text."""
         return f"; {ENTRY_COMMENT}" in self._text
 
-    def _resolved(self, normalize: bool, keeps_indexes: bool) -> File:
-        file = from_descriptor(self._descriptors[ROOT], self._pool, keeps_indexes=keeps_indexes)
+    def _resolved(self, normalize: bool, keeps_indexes: bool, skips_entries: bool = False) -> File:
+        proto = self._descriptors[ROOT]
+        if skips_entries and self.counts_entries:
+            proto = deepcopy(proto)
+            move_entries_last(proto.message_type)
+        file = from_descriptor(proto, self._pool, keeps_indexes=keeps_indexes)
         if normalize:
             sort_file(file)
             place_groups(file)

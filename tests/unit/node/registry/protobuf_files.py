@@ -13,13 +13,19 @@ ENTRY = "message {0}Entry {{ option map_entry = true; string key = 1; string val
 
 
 class Writer(NamedTuple):
-    #: "source" is a person or a pipeline with the `.proto` file. Python sends a descriptor, and Java its printed text.
+    #: "source" is a person or a pipeline with the `.proto` file. Python and JavaScript send a descriptor, and Java its
+    #: printed text.
     spelling: str
     normalize: bool
 
     @property
     def query(self):
         return "?normalize=true" * self.normalize
+
+    @property
+    def headers(self):
+        has_header = self.spelling in ("python", "javascript")
+        return [(b"confluent-client-version", f"{self.spelling}/1.0.0".encode())] * has_header
 
     def __str__(self):
         return self.spelling + " normalize" * self.normalize
@@ -28,6 +34,7 @@ class Writer(NamedTuple):
 WRITERS = [Writer(spelling, normalize) for spelling in ("source", "java", "python") for normalize in (False, True)]
 SOURCE, JAVA, JAVA_NORMALIZING, PYTHON = WRITERS[0], *WRITERS[2:5]
 SERIALIZERS = WRITERS[2:]
+JAVASCRIPT = [Writer("javascript", normalize) for normalize in (False, True)]
 
 
 class Box(NamedTuple):
@@ -37,13 +44,13 @@ class Box(NamedTuple):
     package: str = "t"
 
     def request(self, writer):
-        texts = {"source": self._text, "java": self._printed, "python": self._serialized}
-        return {"schemaType": "PROTOBUF", "schema": texts[writer.spelling]()}
+        text = {"source": self._text, "java": self._printed}.get(writer.spelling, self._serialized)
+        return {"schemaType": "PROTOBUF", "schema": text()}
 
     def misread(self, writer, text):
         """Return the nested messages whose records a reader of `text` takes for another type."""
         declared = [each for each in self.members if not each.islower()]
-        counted = declared if writer == JAVA_NORMALIZING else self.members
+        counted = declared if writer in (JAVA_NORMALIZING, *JAVASCRIPT) else self.members
         codec, wrong = ProtobufCodec(text, {}, None), []
         for name in declared:
             try:

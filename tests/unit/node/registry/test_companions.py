@@ -16,6 +16,7 @@ from tests.unit.node.registry.memory import MemoryRegistry
 from tests.unit.node.registry.protobuf_files import (
     JAVA,
     JAVA_NORMALIZING,
+    JAVASCRIPT,
     PYTHON,
     SERIALIZERS,
     SOURCE,
@@ -38,7 +39,7 @@ def send(call, writer, route=REGISTER, box=BOX, subject="s", **fields):
 
 
 def misread(call, writer, route=LOOK_UP, box=BOX):
-    id = send(call, writer, route, box)["id"]
+    id = call.request(f"POST /subjects/s{route}{writer.query}", box.request(writer), writer.headers)[1]["id"]
     return box.misread(writer, call(f"GET /schemas/ids/{id}")["schema"])
 
 
@@ -60,13 +61,14 @@ def as_stored_by_0_11(writer=SOURCE):
 )
 def test_every_serializer_is_read_right_after_every_registration(members, caplog):
     box = Box(members)
-    for first in WRITERS[::2] + WRITERS[3:4]:
+    serializers = SERIALIZERS + JAVASCRIPT
+    for first in WRITERS[::2] + WRITERS[3:4] + JAVASCRIPT[:1]:
         call = MemoryRegistry()
-        send(call, first, box=box)
+        call.request(f"POST /subjects/s/versions{first.query}", box.request(first), first.headers)
         log = list(call.store.log)
-        assert not any(misread(call, writer, LOOK_UP, box) for writer in SERIALIZERS)
+        assert not any(misread(call, writer, LOOK_UP, box) for writer in serializers)
         assert call.store.log == log, "a lookup stores nothing"
-        assert not any(misread(call, writer, REGISTER, box) for writer in SERIALIZERS)
+        assert not any(misread(call, writer, REGISTER, box) for writer in serializers)
     assert not caplog.text
 
 
@@ -151,6 +153,21 @@ def test_an_older_subject_warns_until_its_file_is_registered_again(first, writer
     send(call, first)
     assert not misread(call, writer)
     assert (call("GET /subjects/s/versions"), call("GET /subjects/s/versions/1")["id"], caplog.text) == ([1], 1, "")
+
+
+def test_a_javascript_writer_keeps_the_version_that_0_11_stored_for_its_descriptor():
+    call = as_stored_by_0_11(PYTHON)
+    assert not misread(call, JAVASCRIPT[0], REGISTER)
+    assert (call("GET /subjects/s/versions"), send(call, PYTHON, LOOK_UP)["id"]) == ([1], 1)
+
+
+def test_an_early_javascript_serializer_is_recognized_by_its_user_agent(call):
+    send(call, SOURCE)
+    ids = [
+        call.request("POST /subjects/s", BOX.request(PYTHON), [(b"user-agent", agent)])[1]["id"]
+        for agent in (b"axios/1.7.3", b"python-requests/2.32.3")
+    ]
+    assert ids == [1, 2]
 
 
 def test_repeated_lookups_that_find_other_indexes_do_not_flood_the_log(caplog, monkeypatch):
@@ -265,10 +282,10 @@ def test_a_lookup_prefers_inherited_metadata_to_other_custom_options(call):
 @pytest.mark.parametrize("members", list(permutations(("Lid", "tags", "Base", "Side"))), ids="-".join)
 def test_groups_are_read_right_in_any_place(members):
     box = BoxWithGroups(members)
-    for first, route in product((SOURCE, PYTHON), (LOOK_UP, REGISTER)):
+    for first, writer, route in product((SOURCE, PYTHON), (PYTHON, JAVASCRIPT[0]), (LOOK_UP, REGISTER)):
         call = MemoryRegistry()
         send(call, first, box=box)
-        assert misread(call, PYTHON, route, box) == []
+        assert misread(call, writer, route, box) == []
 
 
 GROUP_A, GROUP_B = "optional group A = 9 {}", "optional group B = 1 {}"
