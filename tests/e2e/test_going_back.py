@@ -1,7 +1,8 @@
 """A cluster with every kind of state upgrades from the last release, and goes back, node by node under load.
 
 Each release writes state with its own commands. After the nodes have changed their release, every command must give
-the answers that it gave before. Clusters that this release has created go back too.
+the answers that it gave before. Protobuf records with a companion's id keep their type after the way back, and after a
+second upgrade. Clusters that this release has created go back too.
 """
 
 import asyncio
@@ -21,6 +22,7 @@ import pytest
 
 from blumfeld.sync import Consumer, Producer, ShareConsumer
 from client import VERSION
+from client.schemas.records.wire import id_prefix, write_path
 from cluster.wire.messages.streams_groups import StreamsGroupHeartbeatRequest, Subtopology, Topology
 from testkit.local.cluster import HOST
 from testkit.local.cluster import load as load_cluster
@@ -30,7 +32,9 @@ from tests.e2e import test_copies as copies
 from tests.e2e.group_client import SocketGroupClient
 from tests.e2e.harness import Cluster, Load, blumfeld, check_logs, running_cluster, wait_for
 from tests.e2e.mirroring import following
+from tests.e2e.test_registry import call, id_for
 from tests.releases import LAST_RELEASE, extract
+from tests.unit.node.registry.protobuf_files import PYTHON, SOURCE
 from tools.mirror.ledger import LEDGER_TOPIC, Kind
 
 SETTINGS = copies.SETTINGS | {
@@ -52,6 +56,8 @@ registry_process.start_registry(cluster.load(pathlib.Path(sys.argv[1])), int(sys
 """
 #: These answers change with the load and its readers, or name leaders.
 UNCOMPARED = ("topic list", "group list", "topic elect", "topic give-up", "cluster balance", "cluster give-up")
+#: A Box.Lid as JSON. No other message of its file has this field.
+LID = {"lid": "red"}
 
 
 class Lab(copies.Lab):
@@ -213,6 +219,20 @@ def state_that_must_survive(lab, name):
     assert lab.run(f"consume {name}-restored --until end") == "deleted\n"
 
 
+def write_both_numberings(lab):
+    """Write a Box.Lid, which follows a map, under the id of each numbering. Return the ids by writer."""
+    url = lab.cluster.local.schema_registry_url
+    ids = {SOURCE: id_for(SOURCE, url, "boxes-value", "/versions"), PYTHON: id_for(PYTHON, url, "boxes-value")}
+    assert call(f"{url}/subjects/boxes-value%23indexes/versions/1?deleted=true")["id"] == ids[PYTHON] != ids[SOURCE]
+    for writer, index in (SOURCE, 0), (PYTHON, 1):
+        lab.send("boxes", id_prefix(ids[writer]) + write_path((0, index)) + b"\x0a\x03red")
+    return ids
+
+
+def read_boxes(lab):
+    return [json.loads(line) for line in lab.run("consume boxes --until end --decode").splitlines()]
+
+
 def test_every_kind_of_state_survives_the_upgrade_and_the_way_back(tmp_path, monkeypatch, last_release):
     (store := tmp_path / "store").mkdir()
     monkeypatch.setenv("PYTHONPATH", last_release)
@@ -226,13 +246,21 @@ def test_every_kind_of_state_survives_the_upgrade_and_the_way_back(tmp_path, mon
             with state_that_must_survive(lab, "before"):
                 monkeypatch.delenv("PYTHONPATH")
                 lab.restart_all(load)
+            lab.run("topic create boxes -p 1")
+            ids = write_both_numberings(lab)
             with state_that_must_survive(lab, "upgraded"):
                 monkeypatch.setenv("PYTHONPATH", last_release)
                 lab.restart_all(load)
             write_state(lab, random.Random(0), "after")
+            assert call(f"{cluster.local.schema_registry_url}/v1/metadata/version")["version"] != VERSION
+            assert read_boxes(lab) == 2 * [LID], "the last release serves both ids"
+            monkeypatch.delenv("PYTHONPATH")
+            lab.restart_all(load)
+        assert write_both_numberings(lab) == ids
+        assert read_boxes(lab) == 4 * [LID]
         assert lab.run("consume open --until end --committed").split() == ["before", "upgraded"]
         wait_for(lambda: blumfeld("store", store.as_uri(), check=False).returncode == 0 or None, "a whole store", 90)
-    assert [lab.starts(node_id) for node_id in (1, 2, 3)] == [[False, True, False]] * 3
+    assert [lab.starts(node_id) for node_id in (1, 2, 3)] == [[False, True, False, True]] * 3
 
 
 def test_a_new_cluster_goes_back_node_by_node(tmp_path, monkeypatch, last_release):
