@@ -20,10 +20,11 @@ from tests.interop.twin_cluster import running_twin_cluster
 RECORDED = Path(__file__).with_name("kafka_outcomes.json")
 #: For every change: states without a choice of brokers that matters, and the clients that repeat the fewest requests.
 SAMPLE = {"offsets are late": ("kafkajs", "confluent-kafka"), "the controller is down": ("kafkajs", "kafka-python")}
-#: The known costs of sending clients away, and of a short lease; docs/protocol.md explains them.
+#: A stall that outlasts Blumfeld's short lease causes an election, so a call may fare as it does at one of Kafka's.
+ELECTIONS = {"a broker stalls": "a broker is stopped"}
+#: The known cost of sending clients away; docs/protocol.md explains it.
 ACCEPTED = {
     "a broker is cut off": {"kcat consume": "fails", "kcat transact": "fails"},
-    "a broker stalls": {"kafkajs sends": "fails", "older-sarama sends": "fails"},
     # A bug of the client that depends on timing, and occurs with Kafka too: see docs/clients.md.
     "a broker starts slowly": {"platformatic sends": "breaks"},
 }
@@ -37,11 +38,18 @@ def cluster(tmp_path_factory):
         yield running
 
 
+def worst_allowed(state):
+    recorded = json.loads(RECORDED.read_text())
+    compared = (recorded[state], recorded[ELECTIONS.get(state, state)])
+    outcomes = {key: max((each[key] for each in compared), key=OUTCOMES.index) for key in recorded[state]}
+    return outcomes | ACCEPTED.get(state, {})
+
+
 def worse_than_kafka(cluster, state, clients, program=Caller):
     """Return the calls whose outcome is worse than with Kafka."""
     for client in clients:
         need(missing_client(client))
-    expected = json.loads(RECORDED.read_text())[state] | ACCEPTED.get(state, {})
+    expected = worst_allowed(state)
     outcomes = go_through(cluster, STATES[state], clients, expected, program)
     return {key: each for key, each in outcomes.items() if OUTCOMES.index(each.name) > OUTCOMES.index(expected[key])}
 

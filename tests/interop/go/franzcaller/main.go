@@ -30,9 +30,20 @@ func main() {
 	admin := kadm.NewClient(lines.Must(kgo.NewClient(with()...)))
 	consumer := lines.Must(kgo.NewClient(with(kgo.ConsumerGroup(name), kgo.ConsumeTopics(name), kgo.DisableAutoCommit())...))
 	// franz-go commits offsets in a transaction only for a member of the group.
-	job := lines.Must(kgo.NewGroupTransactSession(
-		with(kgo.TransactionalID(name), kgo.ConsumerGroup(name+"-job"), kgo.ConsumeTopics(name))...,
-	))
+	newJob := func() *kgo.GroupTransactSession {
+		return lines.Must(kgo.NewGroupTransactSession(
+			with(kgo.TransactionalID(name), kgo.ConsumerGroup(name+"-job"), kgo.ConsumeTopics(name))...,
+		))
+	}
+	job := newJob()
+	// A session cannot continue after an error of Begin or End.
+	replaceJobAfter := func(err error) error {
+		if err != nil {
+			job.Close()
+			job = newJob()
+		}
+		return err
+	}
 	lines.ServeCalls(map[string]func() error{
 		"produce": func() error { return producer.ProduceSync(ctx, record(name, 0), record(name, 1)).FirstErr() },
 		"miss":    func() error { return producer.ProduceSync(ctx, record("missing", 0)).FirstErr() },
@@ -46,11 +57,12 @@ func main() {
 			if err := job.PollFetches(ctx).Err(); err != nil {
 				return err
 			}
-			if err := job.Begin(); err != nil {
+			if err := replaceJobAfter(job.Begin()); err != nil {
 				return err
 			}
 			sendErr := job.ProduceSync(ctx, record("output", 0)).FirstErr()
 			committed, err := job.End(ctx, sendErr == nil)
+			replaceJobAfter(err)
 			if !committed {
 				return errors.Join(errors.New("aborted"), sendErr, err)
 			}
