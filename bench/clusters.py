@@ -1,4 +1,4 @@
-"""Starts, kills and monitors the two three-node clusters that are compared, through one interface."""
+"""Starts, kills and monitors the three-node clusters that are compared, through one interface."""
 
 import json
 import os
@@ -8,7 +8,7 @@ import subprocess
 import tempfile
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
 from functools import partial
 from pathlib import Path
@@ -18,6 +18,7 @@ import toolchain
 import usage
 from confluent_kafka.admin import AdminClient
 from local import BLUMFELD, LocalCluster, local_cluster
+from results import IN_MEMORY
 
 from testkit.local.certificate_authority import make_certificates
 
@@ -209,6 +210,25 @@ class Kafka(Servers):
         return (*_JAVA, f"-Djava.io.tmpdir={self.folder}", "kafka.Kafka")
 
 
+class InMemory:
+    """Three brokers in one process, which keep batches in memory and replicate nothing."""
+
+    name = IN_MEMORY
+    authority = None
+    formatting_s = 0.0
+
+    def __init__(self, directory: Path, ports: Sequence[int], pid: int) -> None:
+        self.folder = directory
+        self.bootstrap = ",".join(f"127.0.0.1:{port}" for port in ports)
+        self._pid = pid
+
+    def process_groups(self) -> dict[int, int]:
+        return dict.fromkeys(NODES, self._pid)
+
+    def start_again(self, node: int) -> None:
+        raise RuntimeError(f"node {node} has no data to start with")
+
+
 def _free_ports() -> int:
     """Return the first of a cluster's broker ports."""
     for first in _PORTS:
@@ -255,6 +275,19 @@ def servers(kind: type[Servers], *, tls: bool = False, settings: Mapping[str, st
             cluster.stop()
 
 
+@contextmanager
+def in_memory() -> Iterator[Cluster]:
+    first = _free_ports()
+    ports = range(first, first + len(NODES))
+    command = [str(toolchain.IN_MEMORY), *map(str, ports)]
+    with tempfile.TemporaryDirectory() as directory, subprocess.Popen(command, start_new_session=True) as process:
+        try:
+            _wait_for_port(ports[-1], time.monotonic() + _START_S)
+            yield InMemory(Path(directory), ports, process.pid)
+        finally:
+            process.kill()
+
+
 Opener = Callable[[], AbstractContextManager[Cluster]]
 
 #: Cluster name -> a function that starts it on free ports.
@@ -296,7 +329,7 @@ def _all_in_sync(admin: AdminClient, topic: str | None) -> bool:
     return (
         len(metadata.brokers) == len(NODES)
         and (topic is None or bool(partitions))
-        and all(len(partition.isrs) == len(partition.replicas) and partition.leader > 0 for partition in partitions)
+        and all(len(partition.isrs) == len(partition.replicas) and partition.leader >= 0 for partition in partitions)
     )
 
 

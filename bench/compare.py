@@ -38,8 +38,8 @@ import warm_up
 from clusters import OPENERS, BlumfeldServers, Kafka, Opener
 from disturbance import STOLEN, STOLEN_MAX, least_disturbed
 from local import BLUMFELD
-from results import COMPILING, Figures, Results
-from workloads import ORDINARY, START, WITH_TLS, Workload
+from results import COMPILING, IN_MEMORY, Figures, Results
+from workloads import ORDINARY, START, WITH_TLS, Application, Workload
 
 OURS, THEIRS = OPENERS
 FOLDER = toolchain.ROOT / "build" / "bench"
@@ -87,15 +87,19 @@ class Session:
                 self._record(each.name, partial(self._new_cluster_rounds, each.name, run, 1))
 
     def _compare(self, workloads: Sequence[Workload], *, tls: bool) -> None:
-        """One Apache Kafka runs all workloads. Blumfeld is started for each."""
+        """One Apache Kafka runs all workloads. Blumfeld is started for each, and so is the in-memory broker."""
         servers = partial(clusters.servers, tls=tls, settings=_SERVER_SETTINGS)
-        openers: dict[str, Opener] = {OURS: partial(servers, BlumfeldServers)}
+        openers: dict[str, Opener] = {}
         with ExitStack() as stack:
             if THEIRS in self._options.clusters:
                 openers[THEIRS] = partial(nullcontext, stack.enter_context(servers(Kafka)))
+            if OURS in self._options.clusters:
+                openers[OURS] = partial(servers, BlumfeldServers)
             for workload in workloads:
                 limit_s = self._options.warm_up * (_FIRST_WARM_UP_FACTOR if workload is workloads[0] else 1)
-                self._record(workload.name, partial(self._rounds, workload, openers, limit_s))
+                has_third = isinstance(workload, Application) and not (tls or self._options.only)
+                third = {IN_MEMORY: clusters.in_memory} if has_third else {}
+                self._record(workload.name, partial(self._rounds, workload, openers | third, limit_s))
 
     def _new_cluster_rounds(
         self, workload: str, run: Callable[[Opener], Figures], rounds: int
@@ -109,7 +113,7 @@ class Session:
         options, is_sustained = self._options, workload.name in _SUSTAINED
         short_s = QUICK_S if options.quick else FULL_S
         with ExitStack() as stack:
-            running = {name: stack.enter_context(openers[name]()) for name in options.clusters}
+            running = {name: stack.enter_context(opener()) for name, opener in openers.items()}
             for cluster in running.values():
                 clusters.wait_in_sync(cluster)
 
@@ -126,7 +130,7 @@ class Session:
                 return run(name, options.duration) if is_sustained else least_disturbed(partial(run, name, short_s))
 
             rounds = options.rounds or (1 if is_sustained else ROUNDS)
-            return warm_up.warm_rounds(options.clusters, warm, measure, rounds, limit_s)
+            return warm_up.warm_rounds(list(running), warm, measure, rounds, limit_s)
 
     def _record(self, workload: str, measure: Callable[[], dict[str, list[Figures]]]) -> None:
         """Measure a workload on all clusters, and save the results. A failure is reported, and ends nothing."""
@@ -143,7 +147,7 @@ class Session:
 
 
 def _title(workload: str, cluster: str) -> str:
-    return f"{workload:18} {cluster:14}"
+    return f"{workload:18} {cluster:16}"
 
 
 def _run_and_report(title: str, run: Callable[[], Figures]) -> Figures:
@@ -275,7 +279,9 @@ def main() -> None:
         signal.signal(number, end)
     try:
         has_short = not set(options.picked) <= set(_SUSTAINED)
-        toolchain.provide(with_kafka=THEIRS in options.clusters, with_librdkafka=has_short)
+        toolchain.provide(
+            with_kafka=THEIRS in options.clusters, with_librdkafka=has_short, with_in_memory=not options.only
+        )
     except toolchain.Missing as missing:
         sys.exit(f"cannot measure: {missing}")
     os.environ["RDKAFKA_PERFORMANCE"] = str(toolchain.PERFORMANCE)

@@ -6,7 +6,7 @@ from statistics import median
 
 import plots
 from plan import Published, Table
-from results import Results, Row, all_rows, rounded
+from results import IN_MEMORY, Results, Row, all_rows, rounded
 
 BEGIN = "<!-- `make bench PAGE=1 PICK={}` writes from here -->"
 END = "<!-- to here -->"
@@ -22,9 +22,9 @@ def update(results: Results, table: Table, root: Path) -> list[Path]:
     summary = {each: row for each, row in rows.items() if each.in_readme or row is worst}
     bars = {each.label: row for each, row in rows.items() if row.is_warmed_up}
     manual, readme = root / "docs" / "performance.md", root / "README.md"
-    texts = {manual: _filled(manual, table, f"{results.releases}; {results.setup}.\n\n{_table(results, rows)}")}
+    texts = {manual: _filled(manual, table, f"{results.releases}; {results.setup}.\n\n{_table(results, rows, worst)}")}
     if any(each.in_readme for each in rows):
-        texts[readme] = _filled(readme, table, f"{results.releases}:\n\n{_table(results, summary)}")
+        texts[readme] = _filled(readme, table, f"{results.releases}:\n\n{_table(results, summary, worst)}")
     if table.chart is not None:
         texts[manual.with_name(table.chart)] = plots.bars(bars)
     for page, text in texts.items():
@@ -41,11 +41,14 @@ def _filled(page: Path, table: Table, content: str) -> str:
     return f"{before}{begin}\n{content}\n{END}{behind}"
 
 
-def _table(results: Results, rows: Mapping[Published, Row]) -> str:
-    lines = [("", *results.clusters, f"{results.clusters[0]} is"), ("---",) * 4]
+def _table(results: Results, rows: Mapping[Published, Row], worst: Row) -> str:
+    lines = [("", *results.clusters, f"{results.clusters[0]} is", IN_MEMORY.capitalize()), ("---",) * 5]
     for each, row in rows.items():
-        ours, theirs = (f"{rounded(median(values))} {each.unit}" for values in (row.ours, row.theirs))
+        measured = (row.ours, row.theirs, row.in_memory)
+        ours, theirs, in_memory = (f"{rounded(median(values))} {each.unit}" if values else "" for values in measured)
         if row.is_warmed_up and not results.is_warm(row.workload):
             theirs += " (still compiling)"
-        lines.append((each.label, ours, theirs, row.verdict if each.has_ratio else ""))
-    return "\n".join(f"| {' | '.join(line)} |" for line in lines)
+        verdict = f"**{row.difference}: the worst result**" if row is worst else row.verdict if each.has_ratio else ""
+        lines.append((each.label, ours, theirs, verdict, in_memory))
+    columns = None if any(row.in_memory for row in rows.values()) else -1
+    return "\n".join(f"| {' | '.join(line[:columns])} |" for line in lines)

@@ -50,6 +50,7 @@ _MAIN_ROWS = (
     Published("app-50-callers", "records_s", "50 clients that wait for each response", "records/s", in_readme=True),
     Published("app-1-caller", "records_s", "one client that waits for each response", "records/s"),
     Published("app-200b", "records_s", "writing records of 200 B", "records/s", in_readme=True),
+    Published("app-zstd", "records_s", "writing records of 200 B with zstd", "records/s", in_readme=True),
     Published("app-2kb", "records_s", "writing records of 2 KB", "records/s"),
     Published("large-records", "records_s", "writing records of 64 KB", "records/s"),
     Published("app-100-partitions", "records_s", "writing records of 200 B into 100 partitions", "records/s"),

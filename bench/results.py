@@ -58,6 +58,8 @@ COST = "nodes_cpu_us_record"
 WARM_UP_S = "warm_up_s"
 #: A ratio can differ by this factor in another run, so a smaller difference counts as none.
 NOISE = 1.25
+#: The name of a third cluster, which shows how fast the client alone can go.
+IN_MEMORY = "in-memory broker"
 _RATES = SECTIONS["Throughput"]
 _COUNTS = ("fenced", "leader_changes")
 
@@ -112,6 +114,7 @@ class Row:
     costs: tuple[Sequence[float], Sequence[float]]
     #: Whether the other cluster had a warm-up. Without one there is no ratio.
     is_warmed_up: bool
+    in_memory: Sequence[float] = ()
 
     @property
     def ratio(self) -> float | None:
@@ -130,8 +133,10 @@ class Row:
 
     @property
     def verdict(self) -> str:
-        if self.is_about_equal:
-            return "about equal"
+        return "about equal" if self.is_about_equal else self.difference
+
+    @property
+    def difference(self) -> str:
         factor = self.advantage
         return f"{rounded(factor)} times better" if factor > 1 else f"{rounded(1 / factor)} times worse"
 
@@ -143,7 +148,8 @@ class Row:
         """Return one cell for each column in `heads`."""
         ratio, cost_ratio = ("" if each is None else number(each) for each in (self.ratio, self.cost_ratio))
         costs = " / ".join(number(median(each)) if each else "-" for each in self.costs) if any(self.costs) else ""
-        return spread(self.figure, self.ours), spread(self.figure, self.theirs), ratio, costs, cost_ratio
+        ours, theirs, in_memory = (spread(self.figure, each) for each in (self.ours, self.theirs, self.in_memory))
+        return ours, theirs, ratio, costs, cost_ratio, in_memory
 
 
 def _ratio(ours: Sequence[float], theirs: Sequence[float]) -> float | None:
@@ -158,7 +164,8 @@ def rows(results: Results, section: str) -> Iterator[Row]:
             values = [results.values(workload, each, figure) for each in (ours, theirs)]
             if any(values):
                 is_warmed_up = bool(results.values(workload, theirs, WARM_UP_S))
-                yield Row(workload, figure, values[0], values[1], (costs[0], costs[1]), is_warmed_up)
+                in_memory = results.values(workload, IN_MEMORY, figure)
+                yield Row(workload, figure, values[0], values[1], (costs[0], costs[1]), is_warmed_up, in_memory)
 
 
 def all_rows(results: Results) -> list[Row]:
@@ -166,7 +173,7 @@ def all_rows(results: Results) -> list[Row]:
 
 
 def heads(results: Results) -> tuple[str, ...]:
-    return (*results.clusters, "ratio", "CPU us for one", "CPU ratio")
+    return (*results.clusters, "ratio", "CPU us for one", "CPU ratio", IN_MEMORY)
 
 
 def table(results: Results) -> str:

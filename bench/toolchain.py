@@ -1,5 +1,5 @@
-"""Fetches or builds the tools for `make bench` into .tools/, once: the clients in Go and in pace.c,
-librdkafka's `rdkafka_performance`, and Apache Kafka's jars.
+"""Fetches or builds the tools for `make bench` into .tools/, once: the clients in Go and in pace.c, the in-memory
+broker, librdkafka's `rdkafka_performance`, and Apache Kafka's jars.
 
 Everything comes from package registries. Missing system packages are reported, not installed.
 """
@@ -38,6 +38,7 @@ APPLICATION = TOOLS / "application"
 WHOLE = TOOLS / "whole"
 WORKERS = TOOLS / "workers"
 SUSTAINED = TOOLS / "sustained"
+IN_MEMORY = TOOLS / "in_memory"
 PERFORMANCE = TOOLS / "rdkafka_performance"
 PACE = TOOLS / "pace"
 
@@ -64,7 +65,11 @@ class _Tool:
 
 
 def provide(
-    with_kafka: bool, with_librdkafka: bool = True, with_mirror_maker: bool = False, with_store: bool = False
+    with_kafka: bool,
+    with_librdkafka: bool = True,
+    with_mirror_maker: bool = False,
+    with_store: bool = False,
+    with_in_memory: bool = False,
 ) -> None:
     """Install the clients and, if `with_kafka`, Apache Kafka. Raises Missing."""
     if not Path("/proc/self/smaps_rollup").exists():
@@ -82,6 +87,8 @@ def provide(
         ]
     if with_kafka:
         wanted.append(_kafka())
+    if with_in_memory:
+        wanted.append(_go_module(IN_MEMORY))
     if with_mirror_maker:
         wanted.append(_jars(MIRROR_MAKER))
     if with_store:
@@ -140,12 +147,21 @@ def _is_fresh(path: Path, *made_of: Path) -> bool:
 def _go_program(path: Path, *other_files: str) -> _Tool:
     sources = [Path(__file__).with_name(f"{name}.go") for name in (path.name, "common", *other_files)]
 
+    return _go_tool(path, _GO_MODULE, sources)
+
+
+def _go_module(path: Path) -> _Tool:
+    module = Path(__file__).with_name(path.name)
+    return _go_tool(path, module, [module / "main.go"])
+
+
+def _go_tool(path: Path, module: Path, sources: Sequence[Path]) -> _Tool:
     def build() -> None:
-        _run(["go", "build", "-o", str(path), *map(str, sources)], _GO_MODULE)
+        _run(["go", "build", "-o", str(path), *map(str, sources)], module)
         # Go does not rewrite an unchanged binary, so update its timestamp.
         path.touch()
 
-    return _Tool(path.name, ("go",), lambda: _is_fresh(path, *sources, _GO_MODULE / "go.mod"), build)
+    return _Tool(path.name, ("go",), lambda: _is_fresh(path, *sources, module / "go.mod"), build)
 
 
 def _program(path: Path, source: Path, library: Path) -> _Tool:

@@ -17,6 +17,7 @@ def _no_machine(monkeypatch, tmp_path):
     monkeypatch.setattr(compare, "RESULTS", tmp_path / "results.json")
     monkeypatch.setattr(compare, "describe_run", lambda: ("releases", "today"))
     monkeypatch.setattr(compare.clusters, "servers", lambda *_, **__: nullcontext())
+    monkeypatch.setattr(compare.clusters, "in_memory", nullcontext)
 
 
 def test_the_main_workloads_run_first_and_the_pages_have_their_marks():

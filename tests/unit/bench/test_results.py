@@ -34,11 +34,12 @@ def test_a_ratio_is_that_of_the_medians() -> None:
 def test_a_cluster_without_measurements_has_empty_cells() -> None:
     found = row(measured(), "Latency")
     assert found.ratio is None
-    assert found.cells() == ("1.50", "-", "", "", "")
+    assert found.cells() == ("1.50", "-", "", "", "", "-")
 
 
 def test_a_row_has_medians_spreads_and_cpu_usage() -> None:
-    assert row(measured(), "Throughput").cells() == ("400 (300-500)", "80.0 (60.0-100)", "5.00", "5.00 / 20.0", "0.25")
+    cells = row(measured(), "Throughput").cells()
+    assert cells == ("400 (300-500)", "80.0 (60.0-100)", "5.00", "5.00 / 20.0", "0.25", "-")
 
 
 @pytest.mark.parametrize(
@@ -67,7 +68,8 @@ def root(tmp_path):
 def test_the_manual_gets_all_rows_rounded_and_the_readme_gets_the_worst_too(root):
     found = measured()
     cold = {**WARM, "compiling_share": 0.07}
-    found.put("read", "", {"Ours": [{"records_s": 1_970_329}], "Theirs": [{"records_s": 2_151_000, **cold}]}, [])
+    reading = {"Ours": [{"records_s": 1_970_329}], "Theirs": [{"records_s": 2_151_000, **cold}]}
+    found.put("read", "", {**reading, "in-memory broker": [{"records_s": 3_000_000}]}, [])
     found.put("start", "", {"Ours": [{"silence_s": 0.143}], "Theirs": [{"silence_s": 9.01}]}, [])
     published = (
         Published("write-1k", "mb_s", "writing", "MB/s"),
@@ -80,11 +82,12 @@ def test_the_manual_gets_all_rows_rounded_and_the_readme_gets_the_worst_too(root
         BEGIN,
         "Ours 1 and Theirs 2; here.",
         "",
-        "|  | Ours | Theirs | Ours is |",
-        "| --- | --- | --- | --- |",
-        "| writing | 400 MB/s | 80 MB/s | 5 times better |",
-        "| reading | 2,000,000 records/s | 2,200,000 records/s (still compiling) | about equal |",
-        "| pause | 0.14 s | 9 s |  |",
+        "|  | Ours | Theirs | Ours is | In-memory broker |",
+        "| --- | --- | --- | --- | --- |",
+        "| writing | 400 MB/s | 80 MB/s | 5 times better |  |",
+        "| reading | 2,000,000 records/s | 2,200,000 records/s (still compiling) "
+        "| **1.1 times worse: the worst result** | 3,000,000 records/s |",
+        "| pause | 0.14 s | 9 s |  |  |",
         pages.END,
         "behind",
     ]
