@@ -8,16 +8,21 @@ so an import, or a deletion by a release without companions, cannot make the lin
 from collections.abc import Iterable
 from dataclasses import replace
 from functools import partial
-from typing import Final
+from typing import TYPE_CHECKING, Final, cast
 
 from node.registry.content import Content
 from node.registry.parsing import SchemaCache
 from node.registry.records import Entry
 from node.registry.spellings import Leniency, respellings
 from node.registry.state import State
-from node.registry.subjects import COMPANION_SUFFIX
+from node.registry.subjects import COMPANION_SUFFIX, context_of
+
+if TYPE_CHECKING:
+    from client.schemas.protobuf.schema import ProtobufSchema
 
 _SAME_FILE: Final = Leniency(normalize=True, ignore_indexes=True)
+#: Go's parser rejects a text that declares the entry message of a map, and numbers messages as protoc does.
+_GO_CLIENTS: Final = ("go/", "Go-http-client/", "franz-go")
 
 
 def can_be_companion(subject: str, content: Content) -> bool:
@@ -59,6 +64,17 @@ def as_versions(state: State, cache: SchemaCache, entries: list[Entry]) -> list[
         elif owner_subject(entry) not in subjects:
             shown += [with_id_of(each, entry) for each in owners(state, cache, entry)] or [entry]
     return shown
+
+
+def text_for_reader(state: State, cache: SchemaCache, entry: Entry, client: str) -> str:
+    """Return the text with which `client` decodes the records that have the id of `entry`."""
+    if client.startswith(_GO_CLIENTS):
+        holders = state.entries_by_id[context_of(entry.subject), entry.id].values()
+        if any(map(is_companion, holders)):
+            schema = cast("ProtobufSchema", cache.parse(state, entry.subject, entry.content))
+            if schema.counts_entries:
+                return schema.source_text()
+    return entry.content.text
 
 
 def with_id_of(version: Entry, other: Entry) -> Entry:

@@ -38,6 +38,14 @@ def move_entries_last(messages: Iterable[DescriptorProto]) -> None:
         move_entries_last(message.nested_type)
 
 
+def set_source_order(parent: File | Message, protos: Iterable[DescriptorProto]) -> None:
+    """Give the messages in `parent`, at any depth, the order that their nested messages have in `protos`."""
+    by_name = {each.name: each.nested_type for each in protos}
+    for message in nested_messages(parent):
+        message.source_order = [each.name for each in by_name[message.name]]
+        set_source_order(message, by_name[message.name])
+
+
 def has_groups(parent: File | Message) -> bool:
     return any(each.group for each in declared_fields(parent)) or any(map(has_groups, parent.messages))
 

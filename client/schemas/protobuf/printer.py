@@ -2,6 +2,8 @@
 
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from dataclasses import replace
+from functools import partial
 from typing import Final, TypeVar
 
 from client.schemas.format import TEXT_BYTES_MAX, InvalidSchema
@@ -18,6 +20,8 @@ from client.schemas.protobuf.elements import (
     Range,
     Service,
     Value,
+    entry_name,
+    nested_messages,
 )
 from client.schemas.protobuf.tokens import ENTRY_COMMENT, quote
 
@@ -35,6 +39,13 @@ def print_file(
     Custom options need `with_extensions` too. Those of Confluent, which hold the tags for rules, are always printed.
     """
     printer = _Printer(file, with_extensions, with_extensions and with_custom_options, size_bytes_max)
+    printer.file(file)
+    return "".join(printer.parts)
+
+
+def print_in_source_order(file: File) -> str:
+    """Print maps, groups and nested messages in the order of `Message.source_order`. Raises InvalidSchema."""
+    printer = _SourceOrderPrinter(file, True, True, TEXT_BYTES_MAX)
     printer.file(file)
     return "".join(printer.parts)
 
@@ -210,6 +221,26 @@ class _Printer:
             self._write(",\n" if number < len(items) else "\n")
         self._depth -= 1
         self._write(brackets[1])
+
+
+class _SourceOrderPrinter(_Printer):
+    def _message_body(self, message: Message) -> None:
+        indexes = {name: index for index, name in enumerate(message.source_order)}
+
+        def index_of(part: Message) -> int:
+            maps = (entry_name(each.name) for each in part.fields if each.key_type)
+            return min((indexes[name] for name in (*maps, *(each.name for each in nested_messages(part)))), default=-1)
+
+        part = partial(Message, name=message.name)
+        parts = [
+            replace(message, fields=[], oneofs=[], extends=[], messages=[]),
+            *(part(fields=[each]) for each in message.fields),
+            *(part(oneofs=[each]) for each in message.oneofs),
+            *(part(extends=[replace(extend, fields=[each])]) for extend in message.extends for each in extend.fields),
+            *(part(messages=[each]) for each in message.messages),
+        ]
+        for each in sorted(parts, key=index_of):
+            super()._message_body(each)
 
 
 def _range(numbers: Range, highest: int) -> str:

@@ -22,11 +22,12 @@ from client.schemas.protobuf.indexes import (
     move_entries_last,
     place_entries,
     place_groups,
+    set_source_order,
 )
 from client.schemas.protobuf.linker import ROOT, Linked, is_descriptor, link
 from client.schemas.protobuf.normalize import normalize as sort_file
 from client.schemas.protobuf.parser import parse_file
-from client.schemas.protobuf.printer import print_file
+from client.schemas.protobuf.printer import print_file, print_in_source_order
 from client.schemas.protobuf.tokens import ENTRY_COMMENT
 
 #: Matches a whole string or comment, or captures the name before a field's or an enum value's number, or else the
@@ -87,6 +88,12 @@ class ProtobufSchema:
     def descriptor_text(self, *, normalize: bool = False, skips_entries: bool = False) -> str:
         """Return the text of the descriptor. With `skips_entries`, no index counts the entry message of a map."""
         return print_file(self._resolved(normalize, keeps_indexes=True, skips_entries=skips_entries))
+
+    def source_text(self) -> str:
+        """Return a text without entry messages, from which protoc derives the same indexes."""
+        file = self._resolved(normalize=False, keeps_indexes=False)
+        set_source_order(file, self._descriptors[ROOT].message_type)
+        return print_in_source_order(file)
 
     def normalized(self, *, sorts_values: bool = True) -> str:
         return self.descriptor_text(normalize=True)

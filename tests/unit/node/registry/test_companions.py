@@ -7,6 +7,7 @@ import pytest
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
 
 from client.schemas import format
+from client.schemas.protobuf.parser import parse_file
 from client.schemas.records.protobuf_codec import ProtobufCodec
 from client.schemas.records.wire import write_path
 from cluster.diagnostics.rate_limited_log import WARNINGS_MAX
@@ -168,6 +169,46 @@ def test_an_early_javascript_serializer_is_recognized_by_its_user_agent(call):
         for agent in (b"axios/1.7.3", b"python-requests/2.32.3")
     ]
     assert ids == [1, 2]
+
+
+GO_HEADERS = [
+    (b"confluent-client-version", b"go/v2.16.1"),
+    (b"user-agent", b"Go-http-client/1.1"),
+    (b"user-agent", b"franz-go"),
+]
+
+
+@pytest.mark.parametrize(
+    "box",
+    [Box(("tags", "Lid", "Base")), Box(("Lid", "tags", "Base", "notes")), BoxWithGroups(("Base", "tags", "Lid"))],
+    ids=lambda box: "-".join(box.members),
+)
+def test_a_go_reader_gets_a_companion_as_a_text_that_protoc_accepts_and_numbers_as_the_writer(call, box):
+    send(call, SOURCE, box=box)
+    id = send(call, PYTHON, LOOK_UP, box)["id"]
+    guid = call.request(f"GET /schemas/ids/{id}", {}, GO_HEADERS[:1])[1]["guid"]
+    for header, path in product(GO_HEADERS, (f"ids/{id}?subject=s", f"guids/{guid}")):
+        text = call.request(f"GET /schemas/{path}", {}, [header])[1]["schema"]
+        assert "map_entry" not in text
+        assert parse_file(text).messages[0].source_order == [
+            each.name for each in box.descriptor().message_type[0].nested_type
+        ]
+
+
+def test_a_go_reader_gets_groups_of_oneofs_and_extensions_in_their_places(call):
+    body = """map<string, string> tags = 1; oneof choice { group A = 2 {} } message B {}
+        extensions 8 to 9; extend Box { optional group C = 8 {} } message D {} extend Box { optional group E = 9 {} }"""
+    call("POST /subjects/s/versions", schemaType="PROTOBUF", schema=f'syntax = "proto2"; message Box {{ {body} }}')
+    text = call.request("GET /schemas/ids/2", {}, GO_HEADERS[:1])[1]["schema"]
+    assert "map_entry" not in text
+    assert parse_file(text).messages[0].source_order == ["TagsEntry", *"ABCDE"]
+
+
+@pytest.mark.parametrize("first", [SOURCE, PYTHON], ids=str)
+def test_a_go_client_gets_every_other_text_as_it_is_stored(call, first):
+    send(call, first)
+    for path in ("schemas/ids/1", "schemas/ids/2?format=serialized", "schemas?deleted=true", "subjects/s/versions/1"):
+        assert call.request(f"GET /{path}", {}, GO_HEADERS[1:2])[1] == call(f"GET /{path}")
 
 
 def test_repeated_lookups_that_find_other_indexes_do_not_flood_the_log(caplog, monkeypatch):
