@@ -1,11 +1,9 @@
-"""Passes work and items between an event loop and other threads."""
+"""Passes coroutines and items to an event loop that runs in another thread."""
 
 import asyncio
-import threading
 from collections import deque
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future
-from contextlib import suppress
 from typing import Any, Generic, TypeVar
 
 ItemT = TypeVar("ItemT")
@@ -22,28 +20,6 @@ def start_on(loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, ResultT]
     except RuntimeError:
         work.close()
         raise
-
-
-async def in_daemon_thread(name: str, work: Callable[[], ResultT]) -> ResultT:
-    """Run `work` in a daemon thread, which does not delay the program's exit, and return its result."""
-    loop = asyncio.get_running_loop()
-    outcome: asyncio.Future[ResultT] = loop.create_future()
-
-    def run() -> None:
-        try:
-            result = work()
-        except Exception as error:
-            complete(outcome.set_exception, error)
-        else:
-            complete(outcome.set_result, result)
-
-    def complete(method: Callable[[Any], None], value: object) -> None:
-        # The loop may be closed, or the caller may have been cancelled.
-        with suppress(RuntimeError):
-            loop.call_soon_threadsafe(lambda: None if outcome.done() else method(value))
-
-    threading.Thread(target=run, name=name, daemon=True).start()
-    return await outcome
 
 
 class Handoff(Generic[ItemT]):

@@ -12,21 +12,24 @@ import inspect
 import json
 import math
 import ssl
+import threading
 import urllib.error
 import urllib.parse
 import urllib.request
 from collections.abc import Callable
+from contextlib import suppress
 from http.client import HTTPException, HTTPMessage
 from pathlib import Path
-from typing import IO, Any, Final, Protocol
+from typing import IO, Any, Final, Protocol, TypeVar
 
 from client.errors import AuthenticationError, ClientError
 from client.security.settings import TokenProvider
-from client.threads import in_daemon_thread
 from cluster.errors import ErrorCode
 from cluster.former_names import add_former_names
 from cluster.net.tls_client import https_context
 from cluster.seams import Clock
+
+T = TypeVar("T")
 
 _RESPONSE_SIZE_MAX: Final = 1024 * 1024
 #: The fraction of a token's lifetime after which a new token is requested, as in Kafka.
@@ -103,7 +106,7 @@ class TokenEndpoint:
         async with self._lock:
             if not self._token or self._clock.now_ms() >= self._refresh_at_ms:
                 requested_ms = self._clock.now_ms()
-                response = await in_daemon_thread("token", self._request_token)
+                response = await _in_thread(self._request_token)
                 self._token, lifetime_s = parse_token_response(response, self._url, self._clock.wall_ms() / 1000)
                 self._refresh_at_ms = requested_ms + round(lifetime_s * 1000 * _REFRESH_FRACTION)
             return self._token
@@ -197,8 +200,30 @@ async def _call_provider(provider: TokenProvider) -> object:
     if inspect.iscoroutinefunction(provider) or inspect.iscoroutinefunction(call):
         result = provider()
     else:
-        result = await in_daemon_thread("token", provider)
+        result = await _in_thread(provider)
     return await result if inspect.isawaitable(result) else result
+
+
+async def _in_thread(work: Callable[[], T]) -> T:
+    """Run `work` in a daemon thread, which does not delay the program's exit, and return its result."""
+    loop = asyncio.get_running_loop()
+    outcome: asyncio.Future[T] = loop.create_future()
+
+    def run() -> None:
+        try:
+            result = work()
+        except Exception as error:
+            complete(outcome.set_exception, error)
+        else:
+            complete(outcome.set_result, result)
+
+    def complete(method: Callable[[Any], None], value: object) -> None:
+        # The loop may be closed, or the caller may have been cancelled.
+        with suppress(RuntimeError):
+            loop.call_soon_threadsafe(lambda: None if outcome.done() else method(value))
+
+    threading.Thread(target=run, name="token", daemon=True).start()
+    return await outcome
 
 
 def _auth_error(reason: str, advice: str) -> AuthenticationError:

@@ -1,11 +1,12 @@
 """Lets an async test wait for its cluster while the application runs on the same event loop."""
 
 import asyncio
+import threading
 from collections.abc import Callable, Coroutine
-from functools import partial, wraps
+from concurrent.futures import Future
+from functools import wraps
 from typing import Any, ParamSpec, TypeVar
 
-from client.threads import in_daemon_thread
 from testkit.local.cluster import ClusterError
 
 P = ParamSpec("P")
@@ -20,7 +21,17 @@ def awaitable(method: Callable[P, T]) -> Callable[P, Coroutine[Any, Any, T]]:
 
     @wraps(method)
     async def call(*args: P.args, **kwargs: P.kwargs) -> T:
-        return await in_daemon_thread(f"blumfeld-{method.__name__}", partial(method, *args, **kwargs))
+        outcome: Future[T] = Future()
+        outcome.set_running_or_notify_cancel()
+
+        def run() -> None:
+            try:
+                outcome.set_result(method(*args, **kwargs))
+            except BaseException as error:
+                outcome.set_exception(error)
+
+        threading.Thread(target=run, name=f"blumfeld-{method.__name__}", daemon=True).start()
+        return await asyncio.wrap_future(outcome)
 
     return call
 
