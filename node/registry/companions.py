@@ -21,8 +21,9 @@ if TYPE_CHECKING:
     from client.schemas.protobuf.schema import ProtobufSchema
 
 _SAME_FILE: Final = Leniency(normalize=True, ignore_indexes=True)
-#: Go's parser rejects a text that declares the entry message of a map, and numbers messages as protoc does.
-_GO_CLIENTS: Final = ("go/", "Go-http-client/", "franz-go")
+#: These clients cannot use a text that declares the entry message of a map. Go's parser rejects it, and numbers
+#: messages as protoc does. kafkajs's client decodes the map as a list, and ignores indexes.
+_SOURCE_TEXT_CLIENTS: Final = ("go/", "Go-http-client/", "franz-go", "@kafkajs/confluent-schema-registry")
 
 
 def can_be_companion(subject: str, content: Content) -> bool:
@@ -68,7 +69,7 @@ def as_versions(state: State, cache: SchemaCache, entries: list[Entry]) -> list[
 
 def text_for_reader(state: State, cache: SchemaCache, entry: Entry, client: str) -> str:
     """Return the text with which `client` decodes the records that have the id of `entry`."""
-    if client.startswith(_GO_CLIENTS):
+    if client.startswith(_SOURCE_TEXT_CLIENTS):
         holders = state.entries_by_id[context_of(entry.subject), entry.id].values()
         if any(map(is_companion, holders)):
             schema = cast("ProtobufSchema", cache.parse(state, entry.subject, entry.content))

@@ -195,6 +195,14 @@ def test_a_go_reader_gets_a_companion_as_a_text_that_protoc_accepts_and_numbers_
         ]
 
 
+@pytest.mark.parametrize("suffix", [b"", b" (billing)"])
+def test_a_kafkajs_reader_gets_the_maps_of_a_companion_as_maps(call, suffix):
+    send(call, SOURCE)
+    headers = [(b"user-agent", b"@kafkajs/confluent-schema-registry" + suffix)]
+    text = call.request(f"GET /schemas/ids/{send(call, PYTHON, LOOK_UP)['id']}", {}, headers)[1]["schema"]
+    assert "map<string, string> tags = 1;" in text
+
+
 def test_a_go_reader_gets_groups_of_oneofs_and_extensions_in_their_places(call):
     body = """map<string, string> tags = 1; oneof choice { group A = 2 {} } message B {}
         extensions 8 to 9; extend Box { optional group C = 8 {} } message D {} extend Box { optional group E = 9 {} }"""
