@@ -70,7 +70,10 @@ class _RegistrySerializer:
         elif self._registers:
             schema_id = self._registry.register(subject, schema)
         else:
-            schema_id = self._registry.look_up(subject, schema).id
+            _, version, schema_id, _ = self._registry.look_up(subject, schema)
+            if self._type == "PROTOBUF":
+                # A lookup may return the id of a companion, whose indexes not every reader of the version follows.
+                schema_id = self._registry.version(subject, version).id
         # Readers get the registry's text, in which Protobuf's messages may have other indexes.
         return id_prefix(schema_id), self._codec(schema_id, subject)
 
