@@ -21,9 +21,10 @@ if TYPE_CHECKING:
     from client.schemas.protobuf.schema import ProtobufSchema
 
 _SAME_FILE: Final = Leniency(normalize=True, ignore_indexes=True)
-#: These clients cannot use a text that declares the entry message of a map. Go's parser rejects it, and numbers
-#: messages as protoc does. kafkajs's client decodes the map as a list, and ignores indexes.
-_SOURCE_TEXT_CLIENTS: Final = ("go/", "Go-http-client/", "franz-go", "@kafkajs/confluent-schema-registry")
+#: Go's parser rejects a text that declares the entry message of a map, and numbers messages as protoc does.
+_GO_CLIENTS: Final = ("go/", "Go-http-client/", "franz-go")
+#: With such a text, this client decodes the map as a list. It ignores indexes.
+_KAFKAJS_CLIENT: Final = "@kafkajs/confluent-schema-registry"
 
 
 def can_be_companion(subject: str, content: Content) -> bool:
@@ -69,9 +70,11 @@ def as_versions(state: State, cache: SchemaCache, entries: list[Entry]) -> list[
 
 def text_for_reader(state: State, cache: SchemaCache, entry: Entry, client: str) -> str:
     """Return the text with which `client` decodes the records that have the id of `entry`."""
-    if client.startswith(_SOURCE_TEXT_CLIENTS):
+    if client.startswith((*_GO_CLIENTS, _KAFKAJS_CLIENT)):
         holders = state.entries_by_id[context_of(entry.subject), entry.id].values()
-        if any(map(is_companion, holders)):
+        # The programs that read a subject's own version with kafkajs's client expect the list.
+        unchanged = {each.subject for each in holders} if client.startswith(_KAFKAJS_CLIENT) else set()
+        if any(is_companion(each) and owner_subject(each) not in unchanged for each in holders):
             schema = cast("ProtobufSchema", cache.parse(state, entry.subject, entry.content))
             if schema.counts_entries:
                 return schema.source_text()

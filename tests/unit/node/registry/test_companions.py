@@ -203,6 +203,13 @@ def test_a_kafkajs_reader_gets_the_maps_of_a_companion_as_maps(call, suffix):
     assert "map<string, string> tags = 1;" in text
 
 
+@pytest.mark.parametrize("writers", [(SOURCE, PYTHON), (PYTHON, SOURCE), (SOURCE, JAVA)], ids=str)
+def test_a_kafkajs_reader_gets_the_stored_text_of_each_version(call, writers):
+    headers = [(b"user-agent", b"@kafkajs/confluent-schema-registry")]
+    for id in [send(call, writer)["id"] for writer in writers * 2]:
+        assert call.request(f"GET /schemas/ids/{id}", {}, headers)[1] == call(f"GET /schemas/ids/{id}")
+
+
 def test_a_go_reader_gets_groups_of_oneofs_and_extensions_in_their_places(call):
     body = """map<string, string> tags = 1; oneof choice { group A = 2 {} } message B {}
         extensions 8 to 9; extend Box { optional group C = 8 {} } message D {} extend Box { optional group E = 9 {} }"""
