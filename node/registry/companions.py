@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 _SAME_FILE: Final = Leniency(normalize=True, ignore_indexes=True)
 #: Go's parser rejects a text that declares the entry message of a map, and numbers messages as protoc does.
-_GO_CLIENTS: Final = ("go/", "Go-http-client/", "franz-go")
+GO_CLIENTS: Final = ("go/", "Go-http-client/", "franz-go")
 #: With such a text, this client decodes the map as a list. It ignores indexes.
 _KAFKAJS_CLIENT: Final = "@kafkajs/confluent-schema-registry"
 
@@ -70,9 +70,12 @@ def as_versions(state: State, cache: SchemaCache, entries: list[Entry]) -> list[
 
 def text_for_reader(state: State, cache: SchemaCache, entry: Entry, client: str) -> str:
     """Return the text with which `client` decodes the records that have the id of `entry`."""
-    if client.startswith((*_GO_CLIENTS, _KAFKAJS_CLIENT)):
+    if client.startswith((*GO_CLIENTS, _KAFKAJS_CLIENT)):
         holders = state.entries_by_id[context_of(entry.subject), entry.id].values()
-        # The programs that read a subject's own version with kafkajs's client expect the list.
+        # The programs that read with kafkajs's client expect maps in the form that the subject's own version has.
+        if client.startswith(_KAFKAJS_CLIENT) and all(map(is_companion, holders)):
+            for version in owners(state, cache, next(iter(holders))):
+                return version.content.text
         unchanged = {each.subject for each in holders} if client.startswith(_KAFKAJS_CLIENT) else set()
         if any(is_companion(each) and owner_subject(each) not in unchanged for each in holders):
             schema = cast("ProtobufSchema", cache.parse(state, entry.subject, entry.content))

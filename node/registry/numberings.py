@@ -35,6 +35,7 @@ class Numberings:
         self._subject = subject
         self._warn = warn
         self._skips_entries = client.startswith(_JAVASCRIPT_CLIENTS)
+        self._is_go = client.startswith(companions.GO_CLIENTS)
         self._companions = companions.of_subject(state, subject)
 
     def choose(self, version: Entry, written: Content) -> Entry:
@@ -42,6 +43,9 @@ class Numberings:
         if self._skips_entries and (schema := self._parse(written)).counts_entries:
             written = replace(written, text=schema.descriptor_text(skips_entries=True))
         if written.text == version.content.text:
+            return version
+        # Go's indexes count the entries of maps, although the text that it sends does not show them.
+        if self._is_go and self._parse(version.content).counts_entries and not self._parse(written).counts_entries:
             return version
         wanted = self._parse(written).indexes()
         if self._parse(version.content).indexes() == wanted:

@@ -210,6 +210,22 @@ def test_a_kafkajs_reader_gets_the_stored_text_of_each_version(call, writers):
         assert call.request(f"GET /schemas/ids/{id}", {}, headers)[1] == call(f"GET /schemas/ids/{id}")
 
 
+@pytest.mark.parametrize("first", [PYTHON, JAVA], ids=str)
+def test_a_kafkajs_reader_gets_the_text_of_the_version_for_its_companion(call, first):
+    own, writer = send(call, first)["id"], JAVASCRIPT[0]
+    id = call.request("POST /subjects/s", BOX.request(writer), writer.headers)[1]["id"]
+    headers = [(b"user-agent", b"@kafkajs/confluent-schema-registry")]
+    assert id != own
+    assert call.request(f"GET /schemas/ids/{id}", {}, headers)[1] == call(f"GET /schemas/ids/{own}")
+
+
+@pytest.mark.parametrize("first", [PYTHON, JAVA], ids=str)
+def test_a_go_writer_keeps_the_id_of_a_version_that_counts_map_entries(call, first):
+    id = send(call, first)["id"]
+    for header in GO_HEADERS:
+        assert call.request("POST /subjects/s", BOX.request(SOURCE), [header])[1]["id"] == id
+
+
 def test_a_go_reader_gets_groups_of_oneofs_and_extensions_in_their_places(call):
     body = """map<string, string> tags = 1; oneof choice { group A = 2 {} } message B {}
         extensions 8 to 9; extend Box { optional group C = 8 {} } message D {} extend Box { optional group E = 9 {} }"""
