@@ -70,18 +70,22 @@ def as_versions(state: State, cache: SchemaCache, entries: list[Entry]) -> list[
 
 def text_for_reader(state: State, cache: SchemaCache, entry: Entry, client: str) -> str:
     """Return the text with which `client` decodes the records that have the id of `entry`."""
-    if client.startswith((*GO_CLIENTS, _KAFKAJS_CLIENT)):
-        holders = state.entries_by_id[context_of(entry.subject), entry.id].values()
-        # The programs that read with kafkajs's client expect maps in the form that the subject's own version has.
-        if client.startswith(_KAFKAJS_CLIENT) and all(map(is_companion, holders)):
-            for version in owners(state, cache, next(iter(holders))):
+    is_kafkajs = client.startswith(_KAFKAJS_CLIENT)
+    if not (is_kafkajs or client.startswith(GO_CLIENTS)):
+        return entry.content.text
+    holders = state.entries_by_id[context_of(entry.subject), entry.id].values()
+    companions = [each for each in holders if is_companion(each)]
+    if is_kafkajs:
+        # The programs that read with this client expect maps in the form that the subject's own version has.
+        if len(companions) == len(holders):
+            for version in owners(state, cache, companions[0]):
                 return version.content.text
-        unchanged = {each.subject for each in holders} if client.startswith(_KAFKAJS_CLIENT) else set()
-        if any(is_companion(each) and owner_subject(each) not in unchanged for each in holders):
-            schema = cast("ProtobufSchema", cache.parse(state, entry.subject, entry.content))
-            if schema.counts_entries:
-                return schema.source_text()
-    return entry.content.text
+        subjects = {each.subject for each in holders}
+        companions = [each for each in companions if owner_subject(each) not in subjects]
+    if not companions:
+        return entry.content.text
+    schema = cast("ProtobufSchema", cache.parse(state, entry.subject, entry.content))
+    return schema.source_text() if schema.counts_entries else entry.content.text
 
 
 def with_id_of(version: Entry, other: Entry) -> Entry:

@@ -437,9 +437,9 @@ def _text_for_reader(call: Call, entry: Entry) -> str:
     return companions.text_for_reader(call.state, call.cache, entry, call.client)
 
 
-def _show(call: Call, entry: Entry) -> Json:
+def _show(call: Call, entry: Entry, text_of: Callable[[Call, Entry], str] = _formatted) -> Json:
     shown = {"subject": entry.subject, "version": entry.version, "id": entry.id}
-    shown |= entry.content.to_json(names_avro=call.accepts_new_fields) | {"schema": _formatted(call, entry)}
+    shown |= entry.content.to_json(names_avro=call.accepts_new_fields) | {"schema": text_of(call, entry)}
     if call.accepts_new_fields:
         shown |= without_nulls(guid=entry.content.guid(), ts=entry.timestamp_ms, deleted=entry.is_deleted)
     return shown
@@ -447,5 +447,5 @@ def _show(call: Call, entry: Entry) -> Json:
 
 def _show_without_id(call: Call, entry: Entry) -> Json:
     hidden = ("id",) if call.accepts_new_fields else ("id", "subject", "version")
-    shown = _show(call, entry) | {"schema": _text_for_reader(call, entry)}
+    shown = _show(call, entry, _text_for_reader)
     return {name: value for name, value in shown.items() if name not in hidden}
