@@ -8,23 +8,16 @@ so an import, or a deletion by a release without companions, cannot make the lin
 from collections.abc import Iterable
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Final, cast
+from typing import Final
 
 from node.registry.content import Content
 from node.registry.parsing import SchemaCache
 from node.registry.records import Entry
 from node.registry.spellings import Leniency, respellings
 from node.registry.state import State
-from node.registry.subjects import COMPANION_SUFFIX, context_of
-
-if TYPE_CHECKING:
-    from client.schemas.protobuf.schema import ProtobufSchema
+from node.registry.subjects import COMPANION_SUFFIX
 
 _SAME_FILE: Final = Leniency(normalize=True, ignore_indexes=True)
-#: Go's parser rejects a text that declares the entry message of a map, and numbers messages as protoc does.
-GO_CLIENTS: Final = ("go/", "Go-http-client/", "franz-go")
-#: With such a text, this client decodes the map as a list. It ignores indexes.
-_KAFKAJS_CLIENT: Final = "@kafkajs/confluent-schema-registry"
 
 
 def can_be_companion(subject: str, content: Content) -> bool:
@@ -66,26 +59,6 @@ def as_versions(state: State, cache: SchemaCache, entries: list[Entry]) -> list[
         elif owner_subject(entry) not in subjects:
             shown += [with_id_of(each, entry) for each in owners(state, cache, entry)] or [entry]
     return shown
-
-
-def text_for_reader(state: State, cache: SchemaCache, entry: Entry, client: str) -> str:
-    """Return the text with which `client` decodes the records that have the id of `entry`."""
-    is_kafkajs = client.startswith(_KAFKAJS_CLIENT)
-    if not (is_kafkajs or client.startswith(GO_CLIENTS)):
-        return entry.content.text
-    holders = state.entries_by_id[context_of(entry.subject), entry.id].values()
-    companions = [each for each in holders if is_companion(each)]
-    if is_kafkajs:
-        # The programs that read with this client expect maps in the form that the subject's own version has.
-        if len(companions) == len(holders):
-            for version in owners(state, cache, companions[0]):
-                return version.content.text
-        subjects = {each.subject for each in holders}
-        companions = [each for each in companions if owner_subject(each) not in subjects]
-    if not companions:
-        return entry.content.text
-    schema = cast("ProtobufSchema", cache.parse(state, entry.subject, entry.content))
-    return schema.source_text() if schema.counts_entries else entry.content.text
 
 
 def with_id_of(version: Entry, other: Entry) -> Entry:

@@ -19,9 +19,13 @@ from node.registry.state import State
 #: Companion versions must not make a batch too large for the default `max.message.bytes`. The next registration of
 #: the same file stores those that did not fit.
 _BATCH_BYTES_MAX: Final = 1_000_000
-#: Confluent's JavaScript serializer sends the same descriptor as Python's, but its indexes skip the entries of maps.
-#: Its early releases name only their HTTP library.
+
+# For these serializers, the schema in a request does not show the indexes in the records. The values are the beginnings
+# of their `Confluent-Client-Version` or `User-Agent` header.
+#: They send the same descriptor as Python's serializer, but skip the entries of maps.
 _JAVASCRIPT_CLIENTS: Final = ("javascript/", "axios/")
+#: They count the entries of maps, but send a text without the entries' places. They get the version's own id.
+_GO_CLIENTS: Final = ("go/", "Go-http-client/", "franz-go")
 
 
 class Numberings:
@@ -35,17 +39,14 @@ class Numberings:
         self._subject = subject
         self._warn = warn
         self._skips_entries = client.startswith(_JAVASCRIPT_CLIENTS)
-        self._is_go = client.startswith(companions.GO_CLIENTS)
+        self._is_go = client.startswith(_GO_CLIENTS)
         self._companions = companions.of_subject(state, subject)
 
     def choose(self, version: Entry, written: Content) -> Entry:
         """Return `version` with the id that has the indexes of `written`, or else with its own id and a warning."""
         if self._skips_entries and (schema := self._parse(written)).counts_entries:
             written = replace(written, text=schema.descriptor_text(skips_entries=True))
-        if written.text == version.content.text:
-            return version
-        # Go's indexes count the entries of maps, although the text that it sends does not show them.
-        if self._is_go and self._parse(version.content).counts_entries and not self._parse(written).counts_entries:
+        if written.text == version.content.text or (self._is_go and not self._parse(written).counts_entries):
             return version
         wanted = self._parse(written).indexes()
         if self._parse(version.content).indexes() == wanted:
@@ -78,22 +79,23 @@ class Numberings:
         return Change(self.choose(version, written), batch)
 
     def _missing(self, version: Entry, given_text: str) -> list[Content]:
-        """Return the file of `version` in each numbering that has no id yet."""
+        """Return the text of `version` in each numbering that has no id yet."""
         missing: list[Content] = []
         # The text of another numbering is longer, and may exceed the limit on a schema's size.
         with suppress(InvalidSchema):
             if texts := self._other_texts(version, given_text):
                 known = [version, *self._same_file(version, self._companions)]
                 numberings = {self._parse(each.content).indexes() for each in known}
-                for content in (replace(version.content, text=text) for text in texts):
-                    indexes = self._parse(content).indexes()
-                    # The request may have found the version although it has other custom options.
-                    if indexes not in numberings and self._same_file(version, [replace(version, content=content)]):
-                        numberings.add(indexes)
+                for text in texts:
+                    indexes, _ = self._parse(replace(version.content, text=text)).indexes()
+                    content = replace(version.content, text=self._parse(version.content).text_with(indexes))
+                    if (numbering := self._parse(content).indexes()) not in numberings:
+                        numberings.add(numbering)
                         missing.append(content)
         return missing
 
     def _other_texts(self, version: Entry, given_text: str) -> list[str]:
+        """Return texts with the numberings that writers of this file may use."""
         if not given_text:
             # A request without a text changes the newest version's metadata or rules.
             newest = self._state.versions(self._subject)[-1]

@@ -202,7 +202,7 @@ def _schema_by_id(call: Call) -> Json:
 
 @_route("GET", Action.READ_BY_ID, "/schemas/ids/{id}/schema")
 def _text_by_id(call: Call) -> BareText:
-    return BareText(_text_for_reader(call, _entries_by_id(call)[0]))
+    return BareText(_formatted(call, _entries_by_id(call)[0]))
 
 
 @_route("GET", Action.READ, "/schemas/ids/{id}/subjects")
@@ -431,15 +431,9 @@ def _formatted(call: Call, entry: Entry) -> str:
     return call.cache.parse(call.state, entry.subject, entry.content).formatted(name) if name else entry.content.text
 
 
-def _text_for_reader(call: Call, entry: Entry) -> str:
-    if call.text("format"):
-        return _formatted(call, entry)
-    return companions.text_for_reader(call.state, call.cache, entry, call.client)
-
-
-def _show(call: Call, entry: Entry, text_of: Callable[[Call, Entry], str] = _formatted) -> Json:
+def _show(call: Call, entry: Entry) -> Json:
     shown = {"subject": entry.subject, "version": entry.version, "id": entry.id}
-    shown |= entry.content.to_json(names_avro=call.accepts_new_fields) | {"schema": text_of(call, entry)}
+    shown |= entry.content.to_json(names_avro=call.accepts_new_fields) | {"schema": _formatted(call, entry)}
     if call.accepts_new_fields:
         shown |= without_nulls(guid=entry.content.guid(), ts=entry.timestamp_ms, deleted=entry.is_deleted)
     return shown
@@ -447,5 +441,4 @@ def _show(call: Call, entry: Entry, text_of: Callable[[Call, Entry], str] = _for
 
 def _show_without_id(call: Call, entry: Entry) -> Json:
     hidden = ("id",) if call.accepts_new_fields else ("id", "subject", "version")
-    shown = _show(call, entry, _text_for_reader)
-    return {name: value for name, value in shown.items() if name not in hidden}
+    return {name: value for name, value in _show(call, entry).items() if name not in hidden}

@@ -26,9 +26,8 @@ from blumfeld.testing import local_cluster
 from cli.main import main
 from client.schemas.format import parse
 from client.schemas.records.as_json import JsonDecoder
-from client.schemas.records.wire import id_prefix, write_path
 from tests.e2e.harness import free_ports
-from tests.unit.node.registry.protobuf_files import PYTHON, SOURCE, WRITERS, Box
+from tests.unit.node.registry.protobuf_files import WRITERS, Box
 
 AVRO = json.dumps(
     {
@@ -130,34 +129,6 @@ def test_confluents_serializer_is_read_right_whoever_has_registered_its_file(clu
         data = serialize(lid(lid="red"), serialization.SerializationContext(topic, "value"))
         decoded = JsonDecoder(SchemaRegistry(url), "value").decode(data, (), topic)
         assert (decoded.text, decoded.subject) == ('{"lid":"red"}', f"{topic}-value"), first
-
-
-def test_a_serializer_that_only_looks_up_writes_with_the_id_and_the_indexes_of_the_version(cluster):
-    registry, box = SchemaRegistry(cluster.schema_registry_url), Box()
-    id = registry.register("looked-up-value", SchemaText("PROTOBUF", box.request(SOURCE)["schema"]))
-    file = DescriptorPool().AddSerializedFile(box.descriptor().SerializeToString())
-    lid = GetMessageClass(file.message_types_by_name["Box"].nested_types_by_name["Lid"])
-    data = Protobuf(registry, lid, register=False).serialize(lid(), SerializationContext("looked-up", "value", ()))
-    assert data == id_prefix(id) + write_path((0, 0))
-
-
-def test_a_serializer_keeps_the_id_that_a_lookup_has_found_in_another_context(cluster):
-    class FallingBack(SchemaRegistry):
-        """Like Confluent's registry, looks for a schema that the subject lacks in other contexts."""
-
-        def look_up(self, subject, schema):
-            return super().look_up(f":.linked:{subject}", schema)
-
-    registry, box = FallingBack(cluster.schema_registry_url), Box()
-    other = registry.register("fallback-value", SchemaText("PROTOBUF", Box(("Lid",)).request(SOURCE)["schema"]))
-    if other == 1:
-        registry.register(":.linked:first", SchemaText("AVRO", '"int"'))
-    id = registry.register(":.linked:fallback-value", SchemaText("PROTOBUF", box.request(PYTHON)["schema"]))
-    file = DescriptorPool().AddSerializedFile(box.descriptor().SerializeToString())
-    kind = GetMessageClass(file.message_types_by_name["Box"])
-    data = Protobuf(registry, kind, register=False).serialize(kind(), SerializationContext("fallback", "value", ()))
-    assert id != other
-    assert data == id_prefix(id) + write_path((0,))
 
 
 def test_a_check_does_not_take_other_custom_options_for_the_same_schema(run):

@@ -13,6 +13,7 @@ from google.protobuf.descriptor_pb2 import FieldDescriptorProto as FieldProto
 
 from client.schemas.format import INCOMPATIBILITIES_MAX, Incompatibility
 from client.schemas.protobuf.from_descriptor import oneof_index, type_of, written_label
+from client.schemas.protobuf.indexes import is_placeholder
 from client.schemas.protobuf.linker import ROOT
 
 #: The scalar types that can read each other's encoding. Any other scalar type reads only its own.
@@ -95,7 +96,7 @@ class _Comparison:
     def _match(self, readers: list[_Message], writers: list[_Message]) -> Iterator[Incompatibility]:
         by_name = {each.name: each for each in readers}
         for written in writers:
-            if written.proto.options.map_entry:
+            if written.proto.options.map_entry or is_placeholder(written.proto):
                 continue
             if written.name in by_name:
                 self._compare_later(by_name[written.name], written)

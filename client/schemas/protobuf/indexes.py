@@ -3,23 +3,73 @@
 protoc turns a map into a nested entry message at the place of the map field. Some serializers count these entries, and
 others skip them. So a file that declares a map before a nested message has two numberings. The body of a proto2
 group is a nested message too, which protoc counts at its place, and a printed text after the declared messages.
+
+Readers differ in the same way. They all agree on a text that declares its maps last, and that has an empty message,
+a *placeholder*, at each index that a writer has used for an entry.
 """
 
-from collections.abc import Iterable, Iterator
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Final
 
 from google.protobuf.descriptor_pb2 import DescriptorProto
 
-from client.schemas.protobuf.elements import File, Message, declared_fields, entry_name, nested_messages
+from client.schemas.protobuf.elements import (
+    Constant,
+    Field,
+    File,
+    Message,
+    Option,
+    declared_fields,
+    entry_name,
+    nested_messages,
+)
 
-#: The full name of each message that is no map entry, with its index in its parent.
+#: The full name of each message that is neither a map entry nor a placeholder, with its index in its parent.
 Indexes = frozenset[tuple[str, int]]
+
+_PLACEHOLDER: Final = "MapEntryPlaceholder"
+_PLACEHOLDER_NAME: Final = re.compile(rf"{_PLACEHOLDER}\d+")
+
+
+def is_placeholder(message: Message | DescriptorProto) -> bool:
+    if not _PLACEHOLDER_NAME.fullmatch(message.name):
+        return False
+    return message == type(message)(name=message.name)
+
+
+def has_placeholders(parent: File | Message) -> bool:
+    return any(is_placeholder(each) or has_placeholders(each) for each in nested_messages(parent))
+
+
+def remove_placeholders(parent: File | Message) -> None:
+    parent.messages = [each for each in parent.messages if not is_placeholder(each)]
+    for message in nested_messages(parent):
+        remove_placeholders(message)
 
 
 def indexes_of(messages: Iterable[DescriptorProto], scope: str = "") -> Iterator[tuple[str, int]]:
     for index, message in enumerate(messages):
-        if not message.options.map_entry:
+        if not message.options.map_entry and not is_placeholder(message):
             yield f"{scope}.{message.name}", index
             yield from indexes_of(message.nested_type, f"{scope}.{message.name}")
+
+
+def set_indexes(file: File, indexes: Indexes) -> None:
+    """Move the messages and groups of `file` to these indexes, and fill the gaps with placeholders."""
+    remove_placeholders(file)
+    _arrange(file, dict(indexes), "")
+    place_groups(file)
+
+
+def in_index_order(parent: File | Message) -> list[Message]:
+    """Return all nested messages, with the bodies of groups and the entries of maps."""
+    placed = [field for field in declared_fields(parent) if field.key_type or field.entry_index is not None]
+    groups = {id(field.group) for field in placed if field.group}
+    nested = [each for each in nested_messages(parent) if id(each) not in groups]
+    for field in sorted(placed, key=lambda field: (field.entry_index is None, field.entry_index or 0)):
+        nested.insert(len(nested) if field.entry_index is None else field.entry_index, field.group or _entry(field))
+    return nested
 
 
 def counts_entries(messages: Iterable[DescriptorProto]) -> bool:
@@ -36,14 +86,6 @@ def move_entries_last(messages: Iterable[DescriptorProto]) -> None:
     for message in messages:
         message.nested_type.sort(key=lambda each: each.options.map_entry)
         move_entries_last(message.nested_type)
-
-
-def set_source_order(parent: File | Message, protos: Iterable[DescriptorProto]) -> None:
-    """Give the messages in `parent`, at any depth, the order that their nested messages have in `protos`."""
-    by_name = {each.name: each.nested_type for each in protos}
-    for message in nested_messages(parent):
-        message.source_order = [each.name for each in by_name[message.name]]
-        set_source_order(message, by_name[message.name])
 
 
 def has_groups(parent: File | Message) -> bool:
@@ -87,3 +129,25 @@ def _place_entries(message: Message) -> bool:
             field.entry_index = indexes[field.type if field.group else entry_name(field.name)]
             has_moved |= not field.group and field.entry_index < last_other
     return has_moved
+
+
+def _arrange(parent: File | Message, indexes: Mapping[str, int], scope: str) -> None:
+    for field in declared_fields(parent):
+        field.entry_index = None
+    names = [each.name for each in nested_messages(parent)]
+    name_at = {indexes[f"{scope}.{name}"]: name for name in names if f"{scope}.{name}" in indexes}
+    for index in range(max(name_at, default=0)):
+        if index not in name_at:
+            name_at[index] = f"{_PLACEHOLDER}{index}"
+            parent.messages.append(Message(name=name_at[index]))
+    # The other names are those of entry messages that the text declares.
+    parent.source_order = list(dict.fromkeys([*(name_at[index] for index in sorted(name_at)), *names]))
+    order = {name: index for index, name in enumerate(parent.source_order)}
+    parent.messages.sort(key=lambda each: order[each.name])
+    for message in nested_messages(parent):
+        _arrange(message, indexes, f"{scope}.{message.name}")
+
+
+def _entry(field: Field) -> Message:
+    fields = [Field(name="key", number=1, type=field.key_type or ""), Field(name="value", number=2, type=field.type)]
+    return Message(name=entry_name(field.name), fields=fields, options=[Option(("map_entry",), Constant("true"))])

@@ -16,13 +16,14 @@ from client.schemas.protobuf.elements import (
     Field,
     File,
     Message,
+    Oneof,
     Option,
     Range,
     Service,
     Value,
-    entry_name,
     nested_messages,
 )
+from client.schemas.protobuf.indexes import has_placeholders, in_index_order
 from client.schemas.protobuf.tokens import ENTRY_COMMENT, quote
 
 T = TypeVar("T")
@@ -38,14 +39,8 @@ def print_file(
 
     Custom options need `with_extensions` too. Those of Confluent, which hold the tags for rules, are always printed.
     """
-    printer = _Printer(file, with_extensions, with_extensions and with_custom_options, size_bytes_max)
-    printer.file(file)
-    return "".join(printer.parts)
-
-
-def print_in_source_order(file: File) -> str:
-    """Print maps, groups and nested messages in the order of `Message.source_order`. Raises InvalidSchema."""
-    printer = _SourceOrderPrinter(file, True, True, TEXT_BYTES_MAX)
+    kind = _IndexOrderPrinter if has_placeholders(file) else _Printer
+    printer = kind(file, with_extensions, with_extensions and with_custom_options, size_bytes_max)
     printer.file(file)
     return "".join(printer.parts)
 
@@ -223,24 +218,27 @@ class _Printer:
         self._write(brackets[1])
 
 
-class _SourceOrderPrinter(_Printer):
+class _IndexOrderPrinter(_Printer):
+    """Declares messages and groups in the order of their indexes and before all maps, as protoc counts them."""
+
     def _message_body(self, message: Message) -> None:
-        indexes = {name: index for index, name in enumerate(message.source_order)}
-
-        def index_of(part: Message) -> int:
-            maps = (entry_name(each.name) for each in part.fields if each.key_type)
-            return min((indexes[name] for name in (*maps, *(each.name for each in nested_messages(part)))), default=-1)
-
+        indexes = {each.name: index for index, each in enumerate(in_index_order(message))}
         part = partial(Message, name=message.name)
         parts = [
-            replace(message, fields=[], oneofs=[], extends=[], messages=[]),
-            *(part(fields=[each]) for each in message.fields),
-            *(part(oneofs=[each]) for each in message.oneofs),
+            *(part(fields=[each]) for each in message.fields if each.group),
+            *(part(oneofs=[each]) for each in message.oneofs if _has_group(each)),
             *(part(extends=[replace(extend, fields=[each])]) for extend in message.extends for each in extend.fields),
             *(part(messages=[each]) for each in message.messages),
         ]
-        for each in sorted(parts, key=index_of):
+        for each in sorted(parts, key=lambda it: min((indexes[x.name] for x in nested_messages(it)), default=-1)):
             super()._message_body(each)
+        fields = [each for each in message.fields if not each.group]
+        oneofs = [each for each in message.oneofs if not _has_group(each)]
+        super()._message_body(replace(message, fields=fields, oneofs=oneofs, extends=[], messages=[]))
+
+
+def _has_group(oneof: Oneof) -> bool:
+    return any(each.group for each in oneof.fields)
 
 
 def _range(numbers: Range, highest: int) -> str:

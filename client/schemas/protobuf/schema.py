@@ -22,12 +22,13 @@ from client.schemas.protobuf.indexes import (
     move_entries_last,
     place_entries,
     place_groups,
-    set_source_order,
+    remove_placeholders,
+    set_indexes,
 )
 from client.schemas.protobuf.linker import ROOT, Linked, is_descriptor, link
 from client.schemas.protobuf.normalize import normalize as sort_file
 from client.schemas.protobuf.parser import parse_file
-from client.schemas.protobuf.printer import print_file, print_in_source_order
+from client.schemas.protobuf.printer import print_file
 from client.schemas.protobuf.tokens import ENTRY_COMMENT
 
 #: Matches a whole string or comment, or captures the name before a field's or an enum value's number, or else the
@@ -89,11 +90,11 @@ class ProtobufSchema:
         """Return the text of the descriptor. With `skips_entries`, no index counts the entry message of a map."""
         return print_file(self._resolved(normalize, keeps_indexes=True, skips_entries=skips_entries))
 
-    def source_text(self) -> str:
-        """Return a text without entry messages, from which protoc derives the same indexes."""
-        file = self._resolved(normalize=False, keeps_indexes=False)
-        set_source_order(file, self._descriptors[ROOT].message_type)
-        return print_in_source_order(file)
+    def text_with(self, indexes: Indexes) -> str:
+        """Return the text with these indexes for all readers. Maps keep their spelling. Raises InvalidSchema."""
+        file = parse_file(self._text)
+        set_indexes(file, indexes)
+        return print_file(file)
 
     def normalized(self, *, sorts_values: bool = True) -> str:
         return self.descriptor_text(normalize=True)
@@ -131,6 +132,8 @@ class ProtobufSchema:
             proto = deepcopy(proto)
             move_entries_last(proto.message_type)
         file = from_descriptor(proto, self._pool, keeps_indexes=keeps_indexes)
+        if not keeps_indexes:
+            remove_placeholders(file)
         if normalize:
             sort_file(file)
             place_groups(file)

@@ -16,10 +16,9 @@ from client.schemas.protobuf.elements import (
     Option,
     Service,
     Value,
-    declared_fields,
     entry_name,
-    nested_messages,
 )
+from client.schemas.protobuf.indexes import in_index_order
 from client.schemas.protobuf.symbols import Kind, Symbols
 from client.schemas.protobuf.tokens import to_float, to_integer
 
@@ -70,7 +69,7 @@ class _Builder:
                 (proto.public_dependency if kind == "public" else proto.weak_dependency).append(len(proto.dependency))
             proto.dependency.append(imported)
         scope = f".{file.package}" if file.package else ""
-        for message in _with_map_entries(file):
+        for message in in_index_order(file):
             self._message(proto.message_type.add(), message, scope)
         self._declarations(proto, file, scope)
         for service in file.services:
@@ -97,7 +96,7 @@ class _Builder:
                 self._field(proto.field.add(oneof_index=len(proto.oneof_decl)), field, scope)
             self._defer(proto.oneof_decl.add(name=oneof.name), oneof.options, scope)
         _add_optional_oneofs(proto)
-        for nested in _with_map_entries(message):
+        for nested in in_index_order(message):
             self._message(proto.nested_type.add(), nested, scope)
         for extensions in message.extensions:
             if extensions.options and len(extensions.ranges) > _RANGES_WITH_OPTIONS_MAX:
@@ -170,21 +169,6 @@ class _Builder:
         if found is None:
             raise InvalidSchema(f"the type {name} of {place} is unknown: declare it, or import the file that does")
         return found
-
-
-def _with_map_entries(parent: File | Message) -> list[Message]:
-    """Return all nested messages in the order of their indexes."""
-    placed = [field for field in declared_fields(parent) if field.key_type or field.entry_index is not None]
-    groups = {id(field.group) for field in placed if field.group}
-    nested = [each for each in nested_messages(parent) if id(each) not in groups]
-    for field in sorted(placed, key=lambda field: (field.entry_index is None, field.entry_index or 0)):
-        nested.insert(len(nested) if field.entry_index is None else field.entry_index, field.group or _entry(field))
-    return nested
-
-
-def _entry(field: Field) -> Message:
-    fields = [Field(name="key", number=1, type=field.key_type or ""), Field(name="value", number=2, type=field.type)]
-    return Message(name=entry_name(field.name), fields=fields, options=[Option(("map_entry",), Constant("true"))])
 
 
 def _add_optional_oneofs(message: DescriptorProto) -> None:

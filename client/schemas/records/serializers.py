@@ -70,11 +70,7 @@ class _RegistrySerializer:
         elif self._registers:
             schema_id = self._registry.register(subject, schema)
         else:
-            owner, version, schema_id, _ = self._registry.look_up(subject, schema)
-            # A lookup may return the id of a companion, whose indexes not every reader of the version follows.
-            # Confluent's registry may instead find the schema in another context, whose versions are unrelated.
-            if self._type == "PROTOBUF" and (stored := self._registry.version(subject, version)).subject == owner:
-                schema_id = stored.id
+            schema_id = self._registry.look_up(subject, schema).id
         # Readers get the registry's text, in which Protobuf's messages may have other indexes.
         return id_prefix(schema_id), self._codec(schema_id, subject)
 

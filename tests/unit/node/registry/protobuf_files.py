@@ -47,14 +47,18 @@ class Box(NamedTuple):
         text = {"source": self._text, "java": self._printed}.get(writer.spelling, self._serialized)
         return {"schemaType": "PROTOBUF", "schema": text()}
 
-    def misread(self, writer, text):
-        """Return the nested messages whose records a reader of `text` takes for another type."""
+    def indexes(self, writer):
+        """Return the index that the writer's records have for each nested message."""
         declared = [each for each in self.members if not each.islower()]
         counted = declared if writer in (JAVA_NORMALIZING, *JAVASCRIPT) else self.members
+        return {name: counted.index(name) for name in declared}
+
+    def misread(self, writer, text):
+        """Return the nested messages whose records a reader of `text` takes for another type."""
         codec, wrong = ProtobufCodec(text, {}, None), []
-        for name in declared:
+        for name, index in self.indexes(writer).items():
             try:
-                read_as = codec.message_name(write_path((0, counted.index(name))))
+                read_as = codec.message_name(write_path((0, index)))
             except ValueError:
                 read_as = None
             wrong += [name] * (read_as != f"{self.package}.Box.{name}")

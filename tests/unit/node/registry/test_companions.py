@@ -1,5 +1,6 @@
 """Each numbering of a Protobuf file's messages has its own id, which the companion subject holds."""
 
+import re
 from base64 import b64decode, b64encode
 from itertools import permutations, product
 
@@ -28,6 +29,7 @@ from tests.unit.node.registry.protobuf_files import (
 
 BOX, COMPANION = Box(), "s%23indexes"
 REGISTER, LOOK_UP = "/versions", ""
+ORDERS = [each for each in permutations(("Lid", "Base", "tags", "notes")) if each.index("tags") < each.index("notes")]
 
 
 @pytest.fixture
@@ -44,6 +46,20 @@ def misread(call, writer, route=LOOK_UP, box=BOX):
     return box.misread(writer, call(f"GET /schemas/ids/{id}")["schema"])
 
 
+def indexes_of_protoc(text):
+    return indexes_of_members(parse_file(text).messages[0].source_order)
+
+
+def indexes_without_entries(text):
+    """Number the messages as Confluent's JavaScript deserializer does."""
+    box = FileDescriptorProto.FromString(b64decode(format.parse("PROTOBUF", text).formatted("serialized")))
+    return indexes_of_members([each.name for each in box.message_type[0].nested_type if not each.options.map_entry])
+
+
+def indexes_of_members(names):
+    return {name: index for index, name in enumerate(names) if "Entry" not in name}
+
+
 def as_stored_by_0_11(writer=SOURCE):
     """Return a registry whose subject has one version and no companion."""
     call, schema = MemoryRegistry(), format.parse("PROTOBUF", BOX.request(writer)["schema"])
@@ -55,11 +71,7 @@ def as_stored_by_0_11(writer=SOURCE):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(
-    "members",
-    [each for each in permutations(("Lid", "Base", "tags", "notes")) if each.index("tags") < each.index("notes")],
-    ids="-".join,
-)
+@pytest.mark.parametrize("members", ORDERS, ids="-".join)
 def test_every_serializer_is_read_right_after_every_registration(members, caplog):
     box = Box(members)
     serializers = SERIALIZERS + JAVASCRIPT
@@ -71,6 +83,29 @@ def test_every_serializer_is_read_right_after_every_registration(members, caplog
         assert call.store.log == log, "a lookup stores nothing"
         assert not any(misread(call, writer, REGISTER, box) for writer in serializers)
     assert not caplog.text
+
+
+@pytest.mark.parametrize(
+    "box",
+    [
+        *(pytest.param(Box(each), marks=[pytest.mark.long] * (each[0] != "tags")) for each in ORDERS),
+        *(pytest.param(BoxWithGroups(each), marks=pytest.mark.long) for each in permutations(("Lid", "tags", "Base"))),
+    ],
+    ids=lambda box: "-".join((type(box).__name__, *box.members)),
+)
+def test_every_reader_of_a_version_reads_its_companions_right(box):
+    for first, writer in product((SOURCE, PYTHON), (PYTHON, JAVASCRIPT[0])):
+        call = MemoryRegistry()
+        own = call(f"GET /schemas/ids/{send(call, first, box=box)['id']}")["schema"]
+        text = call.request("POST /subjects/s", box.request(writer), writer.headers)[1]["schema"]
+        # protoc rejects a declared entry message, and kafkajs's client decodes such a map as a list.
+        assert re.findall(r"map<.*|message \w+Entry ", text) == re.findall(r"map<.*|message \w+Entry ", own)
+        if text != own:
+            assert box.misread(writer, text) == []
+            assert indexes_without_entries(text) == box.indexes(writer)
+        if "Placeholder" in text and "map_entry" not in text:
+            assert indexes_of_protoc(text) == box.indexes(writer)
+            assert format.parse("PROTOBUF", text).text == text, "an import keeps the order"
 
 
 def test_the_subjects_own_normalize_does_not_change_the_indexes_that_java_writes(call):
@@ -94,7 +129,8 @@ def test_groups_and_deeper_maps_have_the_indexes_of_protoc(call):
     text = "message A { message B { optional group G = 1 {} map<int32, A> m = 2; message C {} } }"
     call("POST /subjects/s/versions", schemaType="PROTOBUF", schema=text)
     file = format.parse("PROTOBUF", call("GET /schemas/ids/2")["schema"]).file_descriptor()
-    assert [each.name for each in file.message_types_by_name["A"].nested_types[0].nested_types] == ["G", "MEntry", "C"]
+    names = [each.name for each in file.message_types_by_name["A"].nested_types[0].nested_types]
+    assert names == ["G", "MapEntryPlaceholder1", "C", "MEntry"]
 
 
 def test_a_companion_takes_no_version_and_is_listed_only_with_deleted_versions(call):
@@ -178,47 +214,6 @@ GO_HEADERS = [
 ]
 
 
-@pytest.mark.parametrize(
-    "box",
-    [Box(("tags", "Lid", "Base")), Box(("Lid", "tags", "Base", "notes")), BoxWithGroups(("Base", "tags", "Lid"))],
-    ids=lambda box: "-".join(box.members),
-)
-def test_a_go_reader_gets_a_companion_as_a_text_that_protoc_accepts_and_numbers_as_the_writer(call, box):
-    send(call, SOURCE, box=box)
-    id = send(call, PYTHON, LOOK_UP, box)["id"]
-    guid = call.request(f"GET /schemas/ids/{id}", {}, GO_HEADERS[:1])[1]["guid"]
-    for header, path in product(GO_HEADERS, (f"ids/{id}?subject=s", f"guids/{guid}")):
-        text = call.request(f"GET /schemas/{path}", {}, [header])[1]["schema"]
-        assert "map_entry" not in text
-        assert parse_file(text).messages[0].source_order == [
-            each.name for each in box.descriptor().message_type[0].nested_type
-        ]
-
-
-@pytest.mark.parametrize("suffix", [b"", b" (billing)"])
-def test_a_kafkajs_reader_gets_the_maps_of_a_companion_as_maps(call, suffix):
-    send(call, SOURCE)
-    headers = [(b"user-agent", b"@kafkajs/confluent-schema-registry" + suffix)]
-    text = call.request(f"GET /schemas/ids/{send(call, PYTHON, LOOK_UP)['id']}", {}, headers)[1]["schema"]
-    assert "map<string, string> tags = 1;" in text
-
-
-@pytest.mark.parametrize("writers", [(SOURCE, PYTHON), (PYTHON, SOURCE), (SOURCE, JAVA)], ids=str)
-def test_a_kafkajs_reader_gets_the_stored_text_of_each_version(call, writers):
-    headers = [(b"user-agent", b"@kafkajs/confluent-schema-registry")]
-    for id in [send(call, writer)["id"] for writer in writers * 2]:
-        assert call.request(f"GET /schemas/ids/{id}", {}, headers)[1] == call(f"GET /schemas/ids/{id}")
-
-
-@pytest.mark.parametrize("first", [PYTHON, JAVA], ids=str)
-def test_a_kafkajs_reader_gets_the_text_of_the_version_for_its_companion(call, first):
-    own, writer = send(call, first)["id"], JAVASCRIPT[0]
-    id = call.request("POST /subjects/s", BOX.request(writer), writer.headers)[1]["id"]
-    headers = [(b"user-agent", b"@kafkajs/confluent-schema-registry")]
-    assert id != own
-    assert call.request(f"GET /schemas/ids/{id}", {}, headers)[1] == call(f"GET /schemas/ids/{own}")
-
-
 @pytest.mark.parametrize("first", [PYTHON, JAVA], ids=str)
 def test_a_go_writer_keeps_the_id_of_a_version_that_counts_map_entries(call, first):
     id = send(call, first)["id"]
@@ -226,20 +221,30 @@ def test_a_go_writer_keeps_the_id_of_a_version_that_counts_map_entries(call, fir
         assert call.request("POST /subjects/s", BOX.request(SOURCE), [header])[1]["id"] == id
 
 
-def test_a_go_reader_gets_groups_of_oneofs_and_extensions_in_their_places(call):
+def test_protoc_numbers_groups_of_oneofs_and_extensions_as_the_writer(call):
     body = """map<string, string> tags = 1; oneof choice { group A = 2 {} } message B {}
         extensions 8 to 9; extend Box { optional group C = 8 {} } message D {} extend Box { optional group E = 9 {} }"""
     call("POST /subjects/s/versions", schemaType="PROTOBUF", schema=f'syntax = "proto2"; message Box {{ {body} }}')
-    text = call.request("GET /schemas/ids/2", {}, GO_HEADERS[:1])[1]["schema"]
-    assert "map_entry" not in text
-    assert parse_file(text).messages[0].source_order == ["TagsEntry", *"ABCDE"]
+    text = call("GET /schemas/ids/2")["schema"]
+    assert parse_file(text).messages[0].source_order == ["MapEntryPlaceholder0", *"ABCDE", "TagsEntry"]
 
 
-@pytest.mark.parametrize("first", [SOURCE, PYTHON], ids=str)
-def test_a_go_client_gets_every_other_text_as_it_is_stored(call, first):
-    send(call, first)
-    for path in ("schemas/ids/1", "schemas/ids/2?format=serialized", "schemas?deleted=true", "subjects/s/versions/1"):
-        assert call.request(f"GET /{path}", {}, GO_HEADERS[1:2])[1] == call(f"GET /{path}")
+def test_a_companion_never_shares_its_id_with_another_subjects_descriptor(call):
+    own = send(call, PYTHON, subject="other")["id"]
+    send(call, SOURCE)
+    assert send(call, PYTHON, LOOK_UP)["id"] != own
+
+
+def test_a_program_can_register_and_look_up_the_text_that_it_has_read(call):
+    """Kafka Streams and Connect write records with the schema with which they have read them."""
+    send(call, SOURCE)
+    read = {"schemaType": "PROTOBUF", "schema": send(call, PYTHON, LOOK_UP)["schema"]}
+    call("PUT /config/out", compatibility="FULL_TRANSITIVE")
+    send(call, SOURCE, subject="out")
+    assert call("POST /subjects/out", **read)["schema"] == read["schema"]
+    id = call("POST /subjects/out/versions", **read)["id"]
+    assert not BOX.misread(PYTHON, call(f"GET /schemas/ids/{id}")["schema"])
+    assert "id" in send(call, SOURCE, subject="out", box=Box((*BOX.members, "notes")))
 
 
 def test_repeated_lookups_that_find_other_indexes_do_not_flood_the_log(caplog, monkeypatch):
@@ -253,7 +258,7 @@ def test_repeated_lookups_that_find_other_indexes_do_not_flood_the_log(caplog, m
 def test_a_text_with_its_index_in_a_comment_is_not_given_to_a_descriptor(call):
     as_stored_by_0_5_4 = BOX.request(SOURCE)["schema"].replace("tags = 1;", "tags = 1; // entry message at index 0\n")
     assert call("POST /subjects/s/versions", schemaType="PROTOBUF", schema=as_stored_by_0_5_4) == {"id": 1}
-    assert "message TagsEntry" in send(call, PYTHON, LOOK_UP)["schema"]
+    assert "message MapEntryPlaceholder0" in send(call, PYTHON, LOOK_UP)["schema"]
 
 
 def test_a_companion_that_does_not_fit_into_the_batch_waits_for_the_next_registration(call, monkeypatch):
