@@ -48,7 +48,9 @@ class Suite:
         timed = [test for test in tests if test in self.expected and self.expected[test].kind is Kind.TIMING]
         for _ in range(TIMING_RETRIES):
             results = self.results()
-            if failed := [test for test in timed if test in results and results[test].status is Status.FAILED]:
+            # A repetition must not replace a failure that the list does not describe.
+            as_listed = [test for test in timed if not mismatch(self.expected[test], results.get(test))]
+            if failed := [test for test in as_listed if results[test].status is Status.FAILED]:
                 print("repeating the failed tests that depend on timing", flush=True)
                 self._run_once(failed, jobs)
 

@@ -11,7 +11,7 @@ class Status(StrEnum):
     FAILED = "failed"
     #: The test needs something inside Kafka's JVM.
     NOT_APPLICABLE = "not-applicable"
-    #: A node exited by itself or logged a traceback, whatever the test concluded. This is never expected.
+    #: A process of a node exited by itself or logged a traceback, whatever the test concluded. This is never expected.
     NODE_CRASHED = "node-crashed"
 
 

@@ -47,6 +47,7 @@ record AuthorizerShim(BlumfeldNode node) implements Shim {
     private List<AclBinding> describe(AclBindingFilter filter) throws IOException {
         var request = new DescribeAclsRequest.Builder(filter).build().data();
         DescribeAclsResponseData response = node.anyBroker().send(request, ACL_API_VERSION);
+        Errors.forCode(response.errorCode()).maybeThrow(); // An error must not look like an empty list.
         return DescribeAclsResponse.aclBindings(response.resources());
     }
 

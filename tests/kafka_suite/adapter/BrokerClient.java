@@ -145,6 +145,8 @@ final class BrokerClient {
             .setName(partition.topic())
             .setPartitionIndexes(List.of(partition.partition())));
         DescribeProducersResponseData response = send(request, 0);
-        return response.topics().get(0).partitions().get(0).activeProducers();
+        var result = response.topics().get(0).partitions().get(0);
+        Errors.forCode(result.errorCode()).maybeThrow(); // An error must not look like an empty list.
+        return result.activeProducers();
     }
 }

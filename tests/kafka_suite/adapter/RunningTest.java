@@ -18,6 +18,10 @@ final class RunningTest {
     /** The status is one of those in results.py. */
     record Result(String status, String message) { }
 
+    /** A node logs the last two when it replaces a child process that has died. */
+    private static final List<String> CRASH_TEXTS =
+        List.of("Traceback (most recent", "and is being restarted", "and will be restarted");
+
     private static volatile RunningTest current;
 
     final String name;
@@ -51,16 +55,23 @@ final class RunningTest {
         current.notes.add(text);
     }
 
-    /** Returns what to throw when a test needs Kafka's JVM. It is an Error, so that no retry loop catches it. */
+    /** Returns what to throw when a test needs Kafka's JVM. It is an Error, so that retry loops do not catch it. */
     static Error notApplicable(String reason) {
         current.notApplicableReason.compareAndSet(null, reason);
-        return new Error("not applicable: " + reason);
+        return stoppingError("not applicable: " + reason);
     }
 
     /** Returns what to throw when a test needs a feature of Kafka that Blumfeld does not have. */
     static Error unsupported(String feature) {
         note("lacks " + feature);
-        return new Error("Blumfeld lacks " + feature);
+        return stoppingError("Blumfeld lacks " + feature);
+    }
+
+    /** The test must not pass if it catches the error, or if the error only ends another thread. */
+    private static Error stoppingError(String message) {
+        Error error = new Error(message);
+        failLater(error);
+        return error;
     }
 
     /** Lets the test continue. It fails with this error at its end, unless it fails with another one. */
@@ -79,7 +90,7 @@ final class RunningTest {
     /** {@code thrown} is null if JUnit saw no failure. JUnit aborts a test whose assumption does not hold. */
     Result finish(Throwable thrown, boolean isAborted) throws IOException {
         Throwable error = thrown != null ? thrown : deferredFailure.get();
-        findTracebacks();
+        findCrashesInLogs();
         if (error != null) {
             try (var out = new PrintWriter(Files.createDirectories(logDirectory).resolve("failure.txt").toFile())) {
                 error.printStackTrace(out);
@@ -100,14 +111,15 @@ final class RunningTest {
         return new Result(isAborted ? "not-applicable" : "failed", prefix + withoutPackages);
     }
 
-    private void findTracebacks() throws IOException {
+    private void findCrashesInLogs() throws IOException {
         if (!Files.isDirectory(logDirectory)) {
             return;
         }
         for (File log : logDirectory.toFile().listFiles()) {
-            if (Files.readString(log.toPath(), StandardCharsets.ISO_8859_1).contains("Traceback (most recent")) {
-                nodeCrash.compareAndSet(null, log.getName() + " has a traceback");
-            }
+            Files.readString(log.toPath(), StandardCharsets.ISO_8859_1).lines()
+                .filter(line -> CRASH_TEXTS.stream().anyMatch(line::contains))
+                .findFirst()
+                .ifPresent(line -> nodeCrash.compareAndSet(null, log.getName() + " has: " + line));
         }
     }
 }
