@@ -28,6 +28,10 @@ public final class TestLister implements TestExecutionListener {
         TestLauncher.TEST_KIT + "ClusterInstance",
         TestLauncher.TEST_KIT + "KafkaClusterTestKit",
         "kafka.server.QuorumTestHarness");
+    /** This class cannot be loaded without the jars of a mock OAuth server. Any other such class fails the listing. */
+    private static final String OMITTED_CLASS = "integration.kafka.api.ClientOAuthIntegrationTest";
+
+    private static volatile boolean isIncomplete;
 
     public static void main(String[] args) throws Exception {
         List<String> names = new ArrayList<>();
@@ -39,20 +43,22 @@ public final class TestLister implements TestExecutionListener {
             String[] moduleAndJar = argument.split("=", 2);
             for (String javaName : testClasses(moduleAndJar[1])) {
                 CtClass type = ClassPool.getDefault().get(javaName);
-                if (!Modifier.isAbstract(type.getModifiers()) && usesHarness(type)) {
+                if (!Modifier.isAbstract(type.getModifiers()) && usesHarness(type) && !javaName.equals(OMITTED_CLASS)) {
                     String className = TestLauncher.className(moduleAndJar[0], javaName);
                     TestLauncher.execute(className, recordAndSkip, new TestLister());
                 }
             }
         }
         Files.write(Path.of(args[0]), names);
-        Runtime.getRuntime().halt(0); // Static initializers of the tests may have started threads.
+        Runtime.getRuntime().halt(isIncomplete ? 1 : 0); // Static initializers of the tests may have started threads.
     }
 
     @Override
     public void executionFinished(TestIdentifier test, TestExecutionResult result) {
-        result.getThrowable()
-            .ifPresent(error -> System.out.println("cannot list " + test.getUniqueId() + ": " + error));
+        if (result.getStatus() == TestExecutionResult.Status.FAILED) {
+            System.out.println("cannot list " + test.getUniqueId() + ": " + result.getThrowable().orElse(null));
+            isIncomplete = true;
+        }
     }
 
     private static List<String> testClasses(String jarPath) throws IOException {
