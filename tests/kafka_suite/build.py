@@ -29,7 +29,8 @@ MODULES = {
 #: The programs that a run needs, each with the Debian package that has it.
 PROGRAMS = {"java": "default-jdk", "javac": "default-jdk", "mvn": "maven", "unshare": "util-linux", "ip": "iproute2"}
 #: The tests are short and share the machine with the nodes, so the optimizing compiler and parallel GC do not pay off.
-JVM_OPTIONS = ("-Xmx2g", "-Xmn128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")
+#: `-ea` enables the `assert` statements of the tests and the clients, as Kafka's build does.
+JVM_OPTIONS = ("-ea", "-Xmx2g", "-Xmn128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")
 
 
 class SetupError(Exception):
@@ -69,8 +70,8 @@ def check_machine() -> None:
 
 def build_adapter() -> Adapter:
     jars = _cached(f"jars-{fingerprint([POM])}", _download_jars)
-    sources = [POM, *ADAPTER.iterdir()]
-    return Adapter(_cached(f"adapter-{fingerprint(sources)}", lambda target: _compile(Adapter(target, jars))), jars)
+    inputs = fingerprint([POM, *ADAPTER.iterdir()], repr((MODULES, JVM_OPTIONS)))
+    return Adapter(_cached(f"adapter-{inputs}", lambda target: _compile(Adapter(target, jars))), jars)
 
 
 def run_directory(adapter: Adapter) -> Path:
