@@ -17,6 +17,8 @@ from tests.kafka_suite.results import Result, discard_results, read_results
 POLL_INTERVAL_S = 0.5
 #: A worker ends a test after 180 s. This limit is for a JVM that hangs outside a test.
 SILENCE_LIMIT_S = 900
+#: How long to wait for killed nodes before their directories are removed.
+EXIT_LIMIT_S = 10
 
 
 def run_tests(
@@ -47,6 +49,16 @@ def run_tests(
                     deadline_s = time.monotonic() + SILENCE_LIMIT_S
 
 
+def has_processes(group: int) -> bool:
+    """Return whether a process of the group has not exited. Zombies do not count: a container may never reap them."""
+    for file in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):
+            state, _parent, its_group, *_ = (file / "stat").read_bytes().rpartition(b")")[2].split()
+            if int(its_group) == group and state != b"Z":
+                return True
+    return False
+
+
 class Worker:
     """One JVM after another, each with its own network namespace, process group and temporary directory."""
 
@@ -75,8 +87,10 @@ class Worker:
         with suppress(ProcessLookupError):
             os.killpg(self._jvm.pid, signal.SIGKILL)
         self._jvm.wait()
+        deadline_s = time.monotonic() + EXIT_LIMIT_S
+        while has_processes(self._jvm.pid) and time.monotonic() < deadline_s:  # A node may still be inside a write.
+            time.sleep(0.01)
         self._jvm = None
-        time.sleep(0.3)  # The nodes' child processes may write until they notice that their parent has gone.
         shutil.rmtree(self._temporary, ignore_errors=True)
 
     def _start(self) -> None:
