@@ -14,6 +14,7 @@ from cluster.diagnostics.rate_limited_log import RateLimitedLog
 from cluster.errors import ErrorCode, KafkaError
 from cluster.host.clock import SystemClock
 from cluster.security.acls import AclOperation
+from node.registry.clients import client_of
 from node.registry.content import Json
 from node.registry.errors import Code, RegistryError
 from node.registry.logins import Logins
@@ -95,7 +96,7 @@ class App:
             # confluent-kafka-python sends the first header only with a body.
             accepts_new_fields=headers.get("confluent-accept-unknown-properties", "").lower() == "true"
             or "confluent-client-version" in headers,
-            client=headers.get("confluent-client-version") or headers.get("user-agent", ""),
+            client=client_of(headers),
         )
         if route.action is Action.DESCRIBE:
             return route.respond(call)

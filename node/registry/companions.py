@@ -6,16 +6,21 @@ so an import, or a deletion by a release without companions, cannot make the lin
 """
 
 from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from typing import Final
+from typing import TYPE_CHECKING, Final, cast
 
+from client.schemas.format import InvalidSchema
 from node.registry.content import Content
 from node.registry.parsing import SchemaCache
 from node.registry.records import Entry
 from node.registry.spellings import Leniency, respellings
 from node.registry.state import State
 from node.registry.subjects import COMPANION_SUFFIX
+
+if TYPE_CHECKING:
+    from client.schemas.protobuf.schema import ProtobufSchema
 
 _SAME_FILE: Final = Leniency(normalize=True, ignore_indexes=True)
 
@@ -59,6 +64,16 @@ def as_versions(state: State, cache: SchemaCache, entries: list[Entry]) -> list[
         elif owner_subject(entry) not in subjects:
             shown += [with_id_of(each, entry) for each in owners(state, cache, entry)] or [entry]
     return shown
+
+
+def text_with_entries(state: State, cache: SchemaCache, entry: Entry) -> str:
+    """Return the text of a Protobuf schema, with the entry messages of maps in place of its placeholders."""
+    from client.schemas.protobuf.indexes import PLACEHOLDER
+
+    if PLACEHOLDER in entry.content.text:
+        with suppress(InvalidSchema):
+            return cast("ProtobufSchema", cache.parse(state, entry.subject, entry.content)).text_with_entries()
+    return entry.content.text
 
 
 def with_id_of(version: Entry, other: Entry) -> Entry:

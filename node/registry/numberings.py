@@ -11,6 +11,7 @@ from typing import Final, cast
 from client.schemas.format import InvalidSchema
 from client.schemas.protobuf.schema import ProtobufSchema, in_protoc_order
 from node.registry import companions, records, subjects
+from node.registry.clients import Client
 from node.registry.content import INT32_MAX, Content
 from node.registry.parsing import SchemaCache
 from node.registry.records import Change, Entry
@@ -20,33 +21,27 @@ from node.registry.state import State
 #: the same file stores those that did not fit.
 _BATCH_BYTES_MAX: Final = 1_000_000
 
-# For these serializers, the schema in a request does not show the indexes in the records. The values are the beginnings
-# of their `Confluent-Client-Version` or `User-Agent` header.
-#: They send the same descriptor as Python's serializer, but skip the entries of maps.
-_JAVASCRIPT_CLIENTS: Final = ("javascript/", "axios/")
-#: They count the entries of maps, but send a text without the entries' places. They get the version's own id.
-_GO_CLIENTS: Final = ("go/", "Go-http-client/", "franz-go")
-
 
 class Numberings:
     """The numberings of one subject, in a state that does not change while this object is in use."""
 
     def __init__(
-        self, state: State, cache: SchemaCache, subject: str, warn: Callable[[str], None], *, client: str
+        self, state: State, cache: SchemaCache, subject: str, warn: Callable[[str], None], *, client: Client
     ) -> None:
         self._state = state
         self._cache = cache
         self._subject = subject
         self._warn = warn
-        self._skips_entries = client.startswith(_JAVASCRIPT_CLIENTS)
-        self._is_go = client.startswith(_GO_CLIENTS)
+        self._client = client
         self._companions = companions.of_subject(state, subject)
 
     def choose(self, version: Entry, written: Content) -> Entry:
         """Return `version` with the id that has the indexes of `written`, or else with its own id and a warning."""
-        if self._skips_entries and (schema := self._parse(written)).counts_entries:
+        if self._client is Client.JAVASCRIPT and (schema := self._parse(written)).counts_entries:
             written = replace(written, text=schema.descriptor_text(skips_entries=True))
-        if written.text == version.content.text or (self._is_go and not self._parse(written).counts_entries):
+        if written.text == version.content.text:
+            return version
+        if self._client is Client.GO and not self._parse(written).counts_entries:
             return version
         wanted = self._parse(written).indexes()
         if self._parse(version.content).indexes() == wanted:

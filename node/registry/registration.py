@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final, cast
 
 from client.schemas.format import IMPORTS_MAX, TEXT_BYTES_MAX, InvalidSchema, Schema
 from node.registry import companions, records, search, subjects
+from node.registry.clients import Client
 from node.registry.configs import check_writable, config_in_scope, mode_in_scope
 from node.registry.content import (
     INT32_MAX,
@@ -46,7 +47,7 @@ class Subject:
         warn: Callable[[str], None],
         *,
         normalize: bool,
-        client: str = "",
+        client: Client = Client.OTHER,
     ) -> None:
         self._state = state
         self._cache = cache

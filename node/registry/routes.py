@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 from client import VERSION
 from client.schemas.format import SCHEMA_TYPES, InvalidSchema
 from node.registry import companions, configs, deletion, queries, subjects
+from node.registry.clients import Client
 from node.registry.content import INT32_MAX, Json, optional, read_content, without_nulls
 from node.registry.errors import Code, RegistryError, no_schema, no_version
 from node.registry.parsing import SchemaCache
@@ -60,8 +61,7 @@ class Call:
     body: Json
     #: Whether the client ignores fields that it does not know. Older ones fail on such fields.
     accepts_new_fields: bool
-    #: The header Confluent-Client-Version, such as `python/2.16.2`, or else User-Agent.
-    client: str = ""
+    client: Client = Client.OTHER
 
     @property
     def subject(self) -> str:
@@ -441,4 +441,7 @@ def _show(call: Call, entry: Entry) -> Json:
 
 def _show_without_id(call: Call, entry: Entry) -> Json:
     hidden = ("id",) if call.accepts_new_fields else ("id", "subject", "version")
-    return {name: value for name, value in _show(call, entry).items() if name not in hidden}
+    shown = {name: value for name, value in _show(call, entry).items() if name not in hidden}
+    if call.client is Client.JAVA and entry.content.schema_type == "PROTOBUF" and not call.text("format"):
+        shown["schema"] = companions.text_with_entries(call.state, call.cache, entry)
+    return shown

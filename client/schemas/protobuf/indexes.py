@@ -10,6 +10,7 @@ a *placeholder*, at each index that a writer has used for an entry.
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
+from itertools import count
 from typing import Final
 
 from google.protobuf.descriptor_pb2 import DescriptorProto
@@ -28,8 +29,8 @@ from client.schemas.protobuf.elements import (
 #: The full name of each message that is neither a map entry nor a placeholder, with its index in its parent.
 Indexes = frozenset[tuple[str, int]]
 
-_PLACEHOLDER: Final = "MapEntryPlaceholder"
-_PLACEHOLDER_NAME: Final = re.compile(rf"{_PLACEHOLDER}\d+")
+PLACEHOLDER: Final = "MapEntryPlaceholder"
+_PLACEHOLDER_NAME: Final = re.compile(rf"{PLACEHOLDER}\d+")
 
 
 def is_placeholder(message: Message | DescriptorProto) -> bool:
@@ -88,6 +89,22 @@ def move_entries_last(messages: Iterable[DescriptorProto]) -> None:
         move_entries_last(message.nested_type)
 
 
+def replace_placeholders(messages: Iterable[DescriptorProto]) -> None:
+    """Move a map entry to the index of each placeholder, at any depth. A placeholder stays if no entry is left."""
+    for message in messages:
+        nested = message.nested_type
+        places = [index for index, each in enumerate(nested) if is_placeholder(each)]
+        entries = [
+            index for index, each in enumerate(nested) if each.options.map_entry and index > max(places, default=0)
+        ]
+        moves = list(zip(places, entries, strict=False))
+        for place, entry in moves:
+            nested[place].CopyFrom(nested[entry])
+        for _, entry in reversed(moves):
+            del nested[entry]
+        replace_placeholders(nested)
+
+
 def has_groups(parent: File | Message) -> bool:
     return any(each.group for each in declared_fields(parent)) or any(map(has_groups, parent.messages))
 
@@ -136,9 +153,11 @@ def _arrange(parent: File | Message, indexes: Mapping[str, int], scope: str) -> 
         field.entry_index = None
     names = [each.name for each in nested_messages(parent)]
     name_at = {indexes[f"{scope}.{name}"]: name for name in names if f"{scope}.{name}" in indexes}
+    taken = {*names, *(each.name for each in parent.enums), *(each.name for each in declared_fields(parent))}
+    free_names = (name for number in count() if (name := f"{PLACEHOLDER}{number}") not in taken)
     for index in range(max(name_at, default=0)):
         if index not in name_at:
-            name_at[index] = f"{_PLACEHOLDER}{index}"
+            name_at[index] = next(free_names)
             parent.messages.append(Message(name=name_at[index]))
     # The other names are those of entry messages that the text declares.
     parent.source_order = list(dict.fromkeys([*(name_at[index] for index in sorted(name_at)), *names]))

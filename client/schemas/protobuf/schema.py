@@ -23,6 +23,7 @@ from client.schemas.protobuf.indexes import (
     place_entries,
     place_groups,
     remove_placeholders,
+    replace_placeholders,
     set_indexes,
 )
 from client.schemas.protobuf.linker import ROOT, Linked, is_descriptor, link
@@ -95,6 +96,12 @@ class ProtobufSchema:
         file = parse_file(self._text)
         set_indexes(file, indexes)
         return print_file(file)
+
+    def text_with_entries(self) -> str:
+        """Return a text with the same indexes, in which entry messages replace placeholders. Raises InvalidSchema."""
+        proto = deepcopy(self._descriptors[ROOT])
+        replace_placeholders(proto.message_type)
+        return print_file(from_descriptor(proto, self._pool, keeps_indexes=True))
 
     def normalized(self, *, sorts_values: bool = True) -> str:
         return self.descriptor_text(normalize=True)

@@ -130,7 +130,7 @@ def test_groups_and_deeper_maps_have_the_indexes_of_protoc(call):
     call("POST /subjects/s/versions", schemaType="PROTOBUF", schema=text)
     file = format.parse("PROTOBUF", call("GET /schemas/ids/2")["schema"]).file_descriptor()
     names = [each.name for each in file.message_types_by_name["A"].nested_types[0].nested_types]
-    assert names == ["G", "MapEntryPlaceholder1", "C", "MEntry"]
+    assert names == ["G", "MapEntryPlaceholder0", "C", "MEntry"]
 
 
 def test_a_companion_takes_no_version_and_is_listed_only_with_deleted_versions(call):
@@ -229,6 +229,24 @@ def test_protoc_numbers_groups_of_oneofs_and_extensions_as_the_writer(call):
     assert parse_file(text).messages[0].source_order == ["MapEntryPlaceholder0", *"ABCDE", "TagsEntry"]
 
 
+@pytest.mark.parametrize("box", [BOX, Box(("Lid", "tags", "Base", "notes")), BoxWithGroups(("tags", "Base", "Lid"))])
+@pytest.mark.parametrize("header", [(b"confluent-client-version", b"java/8.1.0"), (b"user-agent", b"Java/17.0.2")])
+def test_a_java_reader_gets_the_text_that_the_writer_would_have_registered(call, box, header):
+    """With `use.latest.version`, Java refuses to write a record whose schema has a message that the version lacks."""
+    send(call, SOURCE, box=box)
+    id = send(call, PYTHON, LOOK_UP, box)["id"]
+    text = call.request(f"GET /schemas/ids/{id}", {}, [header])[1]["schema"]
+    assert text == format.parse("PROTOBUF", box.request(PYTHON)["schema"]).text
+    assert call.request("GET /schemas/ids/1", {}, [header])[1]["schema"] == call("GET /schemas/ids/1")["schema"]
+
+
+@pytest.mark.parametrize("own", ["message {} {{ int32 a = 1; }}", "enum {} {{ A = 0; }}", "int32 {} = 2;"])
+def test_a_placeholder_does_not_take_a_name_of_the_file(call, own):
+    body = f"map<string, string> tags = 1; message Lid {{}} {own.format('MapEntryPlaceholder0')}"
+    call("POST /subjects/s/versions", schemaType="PROTOBUF", schema=f'syntax = "proto3"; message Box {{ {body} }}')
+    assert ProtobufCodec(call("GET /schemas/ids/2")["schema"], {}, None).message_name(write_path((0, 1))) == "Box.Lid"
+
+
 def test_a_companion_never_shares_its_id_with_another_subjects_descriptor(call):
     own = send(call, PYTHON, subject="other")["id"]
     send(call, SOURCE)
@@ -236,7 +254,6 @@ def test_a_companion_never_shares_its_id_with_another_subjects_descriptor(call):
 
 
 def test_a_program_can_register_and_look_up_the_text_that_it_has_read(call):
-    """Kafka Streams and Connect write records with the schema with which they have read them."""
     send(call, SOURCE)
     read = {"schemaType": "PROTOBUF", "schema": send(call, PYTHON, LOOK_UP)["schema"]}
     call("PUT /config/out", compatibility="FULL_TRANSITIVE")
