@@ -84,7 +84,7 @@ _NEEDS_UNIX = {
     *("backup", "restore", "store", "mirror", "salvage", "serve", "config", "completion", "rest-proxy"),
 }
 #: Command -> what of it has the grade "preview" in the README.
-_PREVIEW = {**dict.fromkeys(("salvage", "registry", "schema"), "this command"), "run": "--chaos"}
+_PREVIEW = {"salvage": "this command", "run": "--chaos"}
 
 
 def _mark_preview(command: click.Command, part: str) -> None:
