@@ -74,9 +74,9 @@ def in_index_order(parent: File | Message) -> list[Message]:
 
 
 def counts_entries(messages: Iterable[DescriptorProto]) -> bool:
-    """Return whether a map entry precedes another nested message, at any depth."""
+    """Return whether a map entry or a placeholder precedes another nested message, at any depth."""
     for message in messages:
-        are_entries = [each.options.map_entry for each in message.nested_type]
+        are_entries = [each.options.map_entry or is_placeholder(each) for each in message.nested_type]
         if are_entries != sorted(are_entries) or counts_entries(message.nested_type):
             return True
     return False
@@ -112,12 +112,13 @@ def has_groups(parent: File | Message) -> bool:
 def place_entries(file: File) -> bool:
     """Give the maps and groups of a parsed text the indexes that protoc gives them. Return whether one has moved.
 
-    A text that spells out entry messages was printed from a descriptor, and has its indexes already.
+    A text with entry messages or placeholders has its indexes already.
     """
     messages = nested_messages(file)
     for message in messages:
         messages += nested_messages(message)
-    if any(option.name == ("map_entry",) for message in messages for option in message.options):
+    has_entries = any(option.name == ("map_entry",) for message in messages for option in message.options)
+    if has_entries or has_placeholders(file):
         return False
     have_groups_moved = place_groups(file)
     return sum(map(_place_entries, messages)) > 0 or have_groups_moved

@@ -18,6 +18,7 @@ from client.schemas.protobuf.indexes import (
     Indexes,
     counts_entries,
     has_groups,
+    has_placeholders,
     indexes_of,
     move_entries_last,
     place_entries,
@@ -73,6 +74,7 @@ class ProtobufSchema:
         self._pool = linked.pool
         self._fault = linked.fault
         self.has_groups = has_groups(linked.file)
+        self.has_placeholders = has_placeholders(linked.file)
 
     @property
     def text(self) -> str:
@@ -80,7 +82,7 @@ class ProtobufSchema:
 
     @property
     def counts_entries(self) -> bool:
-        """Whether the index of a nested message counts the entry message of a map."""
+        """Whether the index of a nested message counts the entry message of a map, or its placeholder."""
         return counts_entries(self._descriptors[ROOT].message_type)
 
     def indexes(self) -> tuple[Indexes, bool]:
@@ -102,6 +104,10 @@ class ProtobufSchema:
         proto = deepcopy(self._descriptors[ROOT])
         replace_placeholders(proto.message_type)
         return print_file(from_descriptor(proto, self._pool, keeps_indexes=True))
+
+    def text_without_placeholders(self) -> str:
+        """Return the text of the version from which a text with placeholders was derived. Raises InvalidSchema."""
+        return print_file(self._resolved(normalize=False, keeps_indexes=False))
 
     def normalized(self, *, sorts_values: bool = True) -> str:
         return self.descriptor_text(normalize=True)
