@@ -96,9 +96,6 @@ class Numberings:
             newest = self._state.versions(self._subject)[-1]
             return [each.content.text for each in (newest, *self._same_file(newest, self._companions))]
         schema = self._parse(replace(version.content, text=in_protoc_order(given_text)))
-        if schema.has_placeholders:
-            # The client registers a companion that it has read.
-            schema = self._parse(replace(version.content, text=schema.text_with_entries()))
         if not schema.counts_entries and not schema.has_groups:
             return []
         return [schema.descriptor_text(), schema.descriptor_text(skips_entries=True)]

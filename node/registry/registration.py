@@ -101,7 +101,7 @@ class Subject:
         if found is None:
             return None
         entry, sought = found
-        return self._numberings().choose(entry, sought.content) if entry.content.schema_type == "PROTOBUF" else entry
+        return self._numberings().choose(entry, sought.written) if entry.content.schema_type == "PROTOBUF" else entry
 
     def _decide_register(self, request: Content, version: int, candidates: list[Entry], *, force: bool) -> Change:
         # What a subject already has is found even if a new schema would be refused as invalid.
@@ -116,7 +116,7 @@ class Subject:
             change = self._decide_new(request, sought, version, candidates, force=force)
         if sought.content.schema_type != "PROTOBUF":
             return change
-        return self._numberings().decide_complete(change, request.text, sought.content)
+        return self._numberings().decide_complete(change, request.text, sought.written)
 
     def _has_groups(self, content: Content) -> bool:
         return content.schema_type == "PROTOBUF" and cast("ProtobufSchema", self._parse(content)).has_groups
@@ -200,13 +200,17 @@ class Subject:
 
     def _sought(self, request: Content, *, strict: bool = False) -> Sought:
         content, is_descriptor = self._canonical(request, strict=strict), False
+        schema = self._cache.parse(self._state, self._name, replace(content, text=request.text), strict=strict)
         if content.schema_type == "PROTOBUF":
             from client.schemas.protobuf import linker
 
             is_descriptor = linker.is_descriptor(request.text)
+            if (given := cast("ProtobufSchema", schema)).has_placeholders:
+                # The client has read a companion. Placeholders do not become a part of a version.
+                original = self._sought(replace(request, text=given.text_without_placeholders()), strict=strict)
+                return original._replace(written=content, is_descriptor=is_descriptor)
         if not self._normalizes:
-            return Sought(content, content, is_descriptor)
-        schema = self._cache.parse(self._state, self._name, replace(content, text=request.text), strict=strict)
+            return Sought(content, content, content, is_descriptor)
         content = replace(content, references=tuple(sorted(set(content.references))))
         if content.schema_type == "PROTOBUF" and self._client_normalizes and not is_descriptor:
             # Java's serializer sends a text, and with normalize.schemas its indexes skip the entries of maps.
@@ -215,7 +219,8 @@ class Subject:
             text = schema.normalized()
         _check_size(text)
         former = replace(content, text=schema.normalized(sorts_values=False))
-        return Sought(replace(content, text=text), former, is_descriptor)
+        content = replace(content, text=text)
+        return Sought(content, former, content, is_descriptor)
 
     def _canonical(self, content: Content, *, strict: bool = False) -> Content:
         """Return the content with the canonical text, and a number for each referenced version."""

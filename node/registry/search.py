@@ -15,10 +15,12 @@ from node.registry.spellings import Leniency, respellings
 class Sought(NamedTuple):
     """The schema of a request, in canonical form."""
 
-    #: What a new version would store. In Protobuf, its messages have the indexes that the client writes.
+    #: What a new version would store.
     content: Content
     #: What releases up to 0.11 stored. It is searched for first, so that a client keeps its version.
     former: Content
+    #: The same schema with the message indexes that the client writes, which matter only in Protobuf.
+    written: Content
     is_descriptor: bool = False
 
 

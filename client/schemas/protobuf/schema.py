@@ -105,6 +105,10 @@ class ProtobufSchema:
         replace_placeholders(proto.message_type)
         return print_file(from_descriptor(proto, self._pool, keeps_indexes=True))
 
+    def text_without_placeholders(self) -> str:
+        """Return the text of the version from which a text with placeholders was derived. Raises InvalidSchema."""
+        return print_file(self._resolved(normalize=False, keeps_indexes=False))
+
     def normalized(self, *, sorts_values: bool = True) -> str:
         return self.descriptor_text(normalize=True)
 

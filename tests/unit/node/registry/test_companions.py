@@ -256,25 +256,34 @@ def test_a_companion_never_shares_its_id_with_another_subjects_descriptor(call):
 @pytest.mark.parametrize("members", [BOX.members, ("Lid", "tags", "Base", "notes")], ids="-".join)
 @pytest.mark.parametrize("query", ["", "?normalize=true"])
 @pytest.mark.parametrize(("spelling", "headers"), [("serialized", []), ("", []), ("", GO_HEADERS[:1])])
-def test_a_program_can_register_the_companion_that_it_has_read(call, members, query, spelling, headers):
-    box, output = Box(members), MemoryRegistry()
-    send(call, SOURCE, box=box)
-    text = call(f"GET /schemas/ids/{send(call, PYTHON, LOOK_UP, box)['id']}?format={spelling}")["schema"]
-    for route in (REGISTER, REGISTER, LOOK_UP):
-        found = output.request(f"POST /subjects/s{route}{query}", {"schemaType": "PROTOBUF", "schema": text}, headers)
-        # After a registration, franz-go writes with the id of the version, not with that of the response.
-        assert found[1]["id"] == output("GET /subjects/s/versions/latest")["id"] == 1
-    assert not box.misread(PYTHON, output("GET /schemas/ids/1")["schema"])
-    assert not any(misread(output, writer, LOOK_UP, box) for writer in (PYTHON, JAVA, JAVA_NORMALIZING, *JAVASCRIPT))
+def test_a_program_that_registers_the_companion_it_has_read_adds_the_original_version(
+    call, members, query, spelling, headers
+):
+    box = Box(members)
+    ids = [send(call, SOURCE, box=box)["id"], send(call, PYTHON, LOOK_UP, box)["id"]]
+    own, companion = (
+        {"schemaType": "PROTOBUF", "schema": call(f"GET /schemas/ids/{id}?format={spelling}")["schema"]} for id in ids
+    )
+    call, before = MemoryRegistry(), MemoryRegistry()
+    before(f"POST /subjects/s/versions{query}", **own)
+    for route in (REGISTER, LOOK_UP):
+        id = call.request(f"POST /subjects/s{route}{query}", companion, headers)[1]["id"]
+        assert not box.misread(PYTHON, call(f"GET /schemas/ids/{id}")["schema"])
+    assert "Placeholder" not in call("GET /subjects/s/versions/1")["schema"]
+    assert call(f"POST /subjects/s/versions{query}", **own) == {"id": 1}
+    assert not any(misread(call, writer, LOOK_UP, box) for writer in (PYTHON, JAVA, JAVA_NORMALIZING, *JAVASCRIPT))
+    before.request(f"POST /subjects/s/versions{query}", companion, headers)
+    assert before("GET /subjects/s/versions") == call("GET /subjects/s/versions") == [1]
 
 
-def test_compatibility_ignores_placeholders(call):
+def test_compatibility_ignores_the_placeholders_of_an_imported_version(call):
     send(call, SOURCE)
-    call("PUT /config/out", compatibility="FULL_TRANSITIVE")
-    send(call, SOURCE, subject="out")
-    call("POST /subjects/out/versions", schemaType="PROTOBUF", schema=send(call, PYTHON, LOOK_UP)["schema"])
-    send(call, SOURCE, subject="out", box=Box((*BOX.members, "notes")))
-    assert call("GET /subjects/out/versions") == [1, 2, 3]
+    text, copy = send(call, PYTHON, LOOK_UP)["schema"], MemoryRegistry()
+    copy("PUT /mode", mode="IMPORT")
+    copy("POST /subjects/s/versions", schemaType="PROTOBUF", schema=text, id=1)
+    copy("PUT /mode", mode="READWRITE")
+    assert "id" in send(copy, SOURCE, box=Box((*BOX.members, "notes")))
+    assert not misread(copy, JAVA_NORMALIZING, REGISTER)
 
 
 def test_repeated_lookups_that_find_other_indexes_do_not_flood_the_log(caplog, monkeypatch):
