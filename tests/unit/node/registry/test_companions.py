@@ -14,6 +14,7 @@ from client.schemas.records.wire import write_path
 from cluster.diagnostics.rate_limited_log import WARNINGS_MAX
 from cluster.host.clock import SystemClock
 from node.registry import numberings
+from tests.known_faults import known_fault
 from tests.unit.node.registry.memory import MemoryRegistry
 from tests.unit.node.registry.protobuf_files import (
     JAVA,
@@ -274,6 +275,15 @@ def test_a_program_that_registers_the_companion_it_has_read_adds_the_original_ve
     assert not any(misread(call, writer, LOOK_UP, box) for writer in (PYTHON, JAVA, JAVA_NORMALIZING, *JAVASCRIPT))
     before.request(f"POST /subjects/s/versions{query}", companion, headers)
     assert before("GET /subjects/s/versions") == call("GET /subjects/s/versions") == [1]
+
+
+@known_fault
+def test_franz_go_writes_a_nested_message_with_the_schema_that_it_has_read(call):
+    send(call, SOURCE)
+    read = {"schemaType": "PROTOBUF", "schema": send(call, PYTHON, LOOK_UP)["schema"]}
+    id = call.request("POST /subjects/out/versions", read, GO_HEADERS[2:])[1]["id"]
+    version = next(each["version"] for each in call(f"GET /schemas/ids/{id}/versions") if each["subject"] == "out")
+    assert not BOX.misread(PYTHON, call(f"GET /subjects/out/versions/{version}")["schema"])
 
 
 def test_compatibility_ignores_the_placeholders_of_an_imported_version(call):
