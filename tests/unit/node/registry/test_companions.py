@@ -14,7 +14,7 @@ from client.schemas.records.wire import write_path
 from cluster.diagnostics.rate_limited_log import WARNINGS_MAX
 from cluster.host.clock import SystemClock
 from node.registry import numberings
-from tests.known_faults import known_fault
+from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.unit.node.registry.memory import MemoryRegistry
 from tests.unit.node.registry.protobuf_files import (
     JAVA,
@@ -283,7 +283,7 @@ def test_franz_go_writes_a_nested_message_with_the_schema_that_it_has_read(call)
     read = {"schemaType": "PROTOBUF", "schema": send(call, PYTHON, LOOK_UP)["schema"]}
     id = call.request("POST /subjects/out/versions", read, GO_HEADERS[2:])[1]["id"]
     version = next(each["version"] for each in call(f"GET /schemas/ids/{id}/versions") if each["subject"] == "out")
-    assert not BOX.misread(PYTHON, call(f"GET /subjects/out/versions/{version}")["schema"])
+    assert not BOX.misread(PYTHON, call(f"GET /subjects/out/versions/{version}")["schema"]), KNOWN_FAULT
 
 
 def test_compatibility_ignores_the_placeholders_of_an_imported_version(call):
