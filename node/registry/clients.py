@@ -10,6 +10,8 @@ class Client(Enum):
     JAVASCRIPT = auto()
     #: Its indexes count the entries of maps, but the text that it sends does not show their places.
     GO = auto()
+    #: A Go client that fetches the version of the id that it has registered, and writes with the id in that response.
+    FRANZ_GO = auto()
     #: Checks compatibility itself when it writes a record that it has read. That check rejects placeholders.
     JAVA = auto()
     OTHER = auto()
@@ -18,7 +20,8 @@ class Client(Enum):
 #: The beginnings of `Confluent-Client-Version`, and of `User-Agent` for the clients that send only that header.
 _NAMES: Final = {
     Client.JAVASCRIPT: ("javascript/", "axios/"),
-    Client.GO: ("go/", "Go-http-client/", "franz-go"),
+    Client.GO: ("go/", "Go-http-client/"),
+    Client.FRANZ_GO: ("franz-go",),
     Client.JAVA: ("java/", "Java/", "Apache-HttpClient/"),
 }
 

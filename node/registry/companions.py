@@ -66,6 +66,19 @@ def as_versions(state: State, cache: SchemaCache, entries: list[Entry]) -> list[
     return shown
 
 
+def as_stored(state: State, shown: Entry) -> Entry:
+    """Return the version or the companion version that stores the id of an entry of `as_versions`."""
+    candidates = [state.entries[shown.subject][shown.version], *of_subject(state, shown.subject)]
+    return next(each for each in candidates if each.id == shown.id)
+
+
+def as_live_version(state: State, cache: SchemaCache, subject: str, version: int) -> Entry | None:
+    """Return the newest live owner of a companion version, with the companion's id. None for any other version."""
+    if (entry := state.entries.get(subject, {}).get(version)) is None:
+        return None
+    return next((with_id_of(each, entry) for each in owners(state, cache, entry) if not each.is_deleted), None)
+
+
 def text_with_entries(state: State, cache: SchemaCache, entry: Entry) -> str:
     """Return the text of a Protobuf schema, with the entry messages of maps in place of its placeholders."""
     from client.schemas.protobuf.indexes import PLACEHOLDER

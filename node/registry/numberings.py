@@ -41,7 +41,7 @@ class Numberings:
             written = replace(written, text=schema.descriptor_text(skips_entries=True))
         if written.text == version.content.text:
             return version
-        if self._client is Client.GO and not self._parse(written).counts_entries:
+        if self._client in (Client.GO, Client.FRANZ_GO) and not self._parse(written).counts_entries:
             return version
         wanted = self._parse(written).indexes()
         if self._parse(version.content).indexes() == wanted:

@@ -212,7 +212,10 @@ def _subjects_by_id(call: Call) -> list[str]:
 
 @_route("GET", Action.READ, "/schemas/ids/{id}/versions")
 def _versions_by_id(call: Call) -> list[Json]:
-    places = sorted((entry.subject, entry.version) for entry in _entries_by_id(call) if _is_wanted(call, entry))
+    entries = [entry for entry in _entries_by_id(call) if _is_wanted(call, entry)]
+    if call.client is Client.FRANZ_GO:
+        entries = [companions.as_stored(call.state, entry) for entry in entries]
+    places = sorted({(entry.subject, entry.version) for entry in entries})
     return call.page({"subject": subject, "version": version} for subject, version in places)
 
 
@@ -403,7 +406,10 @@ def _subject(call: Call) -> Subject:
 
 
 def _version(call: Call) -> Entry:
-    return queries.version_of(call.state, call.subject, call.version, deleted=call.flag("deleted"))
+    if call.flag("deleted"):
+        return queries.version_of(call.state, call.subject, call.version, deleted=True)
+    owner = companions.as_live_version(call.state, call.cache, call.subject, call.version)
+    return owner or queries.version_of(call.state, call.subject, call.version)
 
 
 def _entries_by_id(call: Call) -> list[Entry]:

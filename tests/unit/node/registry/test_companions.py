@@ -3,6 +3,7 @@
 import re
 from base64 import b64decode, b64encode
 from itertools import permutations, product
+from urllib.parse import quote
 
 import pytest
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
@@ -14,7 +15,6 @@ from client.schemas.records.wire import write_path
 from cluster.diagnostics.rate_limited_log import WARNINGS_MAX
 from cluster.host.clock import SystemClock
 from node.registry import numberings
-from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.unit.node.registry.memory import MemoryRegistry
 from tests.unit.node.registry.protobuf_files import (
     JAVA,
@@ -277,13 +277,40 @@ def test_a_program_that_registers_the_companion_it_has_read_adds_the_original_ve
     assert before("GET /subjects/s/versions") == call("GET /subjects/s/versions") == [1]
 
 
-@known_fault
-def test_franz_go_writes_a_nested_message_with_the_schema_that_it_has_read(call):
+def create_schema_as_franz_go(call, subject, text):
+    """franz-go's `CreateSchema` returns the version that it finds for the registered id, with that version's id."""
+
+    def request(line, **body):
+        status, response = call.request(line, body, GO_HEADERS[2:])
+        assert status == 200
+        return response
+
+    id = request(f"POST /subjects/{subject}/versions", schemaType="PROTOBUF", schema=text)["id"]
+    places = request(f"GET /schemas/ids/{id}/versions?subject={subject}")
+    usages = [request(f"GET /subjects/{quote(each['subject'])}/versions/{each['version']}") for each in places]
+    [usage] = [each for each in usages if each["subject"] == subject]
+    assert usage["id"] == id
+    return usage
+
+
+@pytest.mark.parametrize("subject", ["s", "out", ":.x:out"])
+@pytest.mark.parametrize("writer", [PYTHON, JAVASCRIPT[0]], ids=str)
+@pytest.mark.parametrize("first", [SOURCE, PYTHON], ids=str)
+def test_franz_go_writes_a_nested_message_with_the_schema_that_it_has_read(call, first, writer, subject):
+    for each in ("s", subject):
+        send(call, first, subject=each)
+    read = call.request("POST /subjects/s", BOX.request(writer), writer.headers)[1]["schema"]
+    assert not BOX.misread(writer, create_schema_as_franz_go(call, subject, read)["schema"])
+
+
+def test_a_companion_version_is_read_as_its_owner_until_the_owner_is_deleted(call):
     send(call, SOURCE)
-    read = {"schemaType": "PROTOBUF", "schema": send(call, PYTHON, LOOK_UP)["schema"]}
-    id = call.request("POST /subjects/out/versions", read, GO_HEADERS[2:])[1]["id"]
-    version = next(each["version"] for each in call(f"GET /schemas/ids/{id}/versions") if each["subject"] == "out")
-    assert not BOX.misread(PYTHON, call(f"GET /subjects/out/versions/{version}")["schema"]), KNOWN_FAULT
+    route = f"GET /subjects/{COMPANION}/versions/1"
+    assert call(route) == send(call, PYTHON, LOOK_UP)
+    assert call(f"{route}?deleted=true")["subject"] == "s#indexes"
+    call("DELETE /subjects/s")
+    assert call.request(route, {})[0] == 404
+    assert call.request("GET /schemas/ids/2/versions", {}, GO_HEADERS[2:]) == (200, [])
 
 
 def test_compatibility_ignores_the_placeholders_of_an_imported_version(call):
