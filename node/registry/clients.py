@@ -14,7 +14,13 @@ class Client(Enum):
     FRANZ_GO = auto()
     #: Checks compatibility itself when it writes a record that it has read. That check rejects placeholders.
     JAVA = auto()
+    PYTHON = auto()
     OTHER = auto()
+
+    @property
+    def renumbers_when_normalizing(self) -> bool:
+        """Java's indexes skip the entries of maps with `normalize.schemas`. An unknown client may be Java."""
+        return self in (Client.JAVA, Client.OTHER)
 
 
 #: The beginnings of `Confluent-Client-Version`, and of `User-Agent` for the clients that send only that header.
@@ -23,6 +29,7 @@ _NAMES: Final = {
     Client.GO: ("go/", "Go-http-client/"),
     Client.FRANZ_GO: ("franz-go",),
     Client.JAVA: ("java/", "Java/", "Apache-HttpClient/"),
+    Client.PYTHON: ("python/",),
 }
 
 

@@ -56,7 +56,7 @@ class Subject:
         self._client = client
         self._context = subjects.context_of(name)
         self._config = config_in_scope(state, name)
-        self._client_normalizes = normalize
+        self._client_renumbers = normalize and client.renumbers_when_normalizing
         self._normalizes = normalize or self._config.get("normalize", False)
         self._all = state.versions(name, deleted=True)
         self._live = [entry for entry in self._all if not entry.is_deleted]
@@ -212,8 +212,7 @@ class Subject:
         if not self._normalizes:
             return Sought(content, content, content, is_descriptor)
         content = replace(content, references=tuple(sorted(set(content.references))))
-        if content.schema_type == "PROTOBUF" and self._client_normalizes and not is_descriptor:
-            # Java's serializer sends a text, and with normalize.schemas its indexes skip the entries of maps.
+        if content.schema_type == "PROTOBUF" and self._client_renumbers and not is_descriptor:
             text = cast("ProtobufSchema", schema).descriptor_text(normalize=True, skips_entries=True)
         else:
             text = schema.normalized()

@@ -303,6 +303,19 @@ def test_franz_go_writes_a_nested_message_with_the_schema_that_it_has_read(call,
     assert not BOX.misread(writer, create_schema_as_franz_go(call, subject, read)["schema"])
 
 
+@pytest.mark.parametrize("header", [*GO_HEADERS, *PYTHON.headers], ids=lambda header: header[1].decode())
+@pytest.mark.parametrize("query", ["", "?normalize=true"])
+@pytest.mark.parametrize("subject", ["s", "out"])
+@pytest.mark.parametrize(("first", "writer"), list(product((SOURCE, PYTHON), SERIALIZERS)), ids=str)
+def test_a_forwarded_record_keeps_its_type(call, first, writer, subject, query, header):
+    send(call, first)
+    read = call(f"GET /schemas/ids/{send(call, writer, LOOK_UP)['id']}")["schema"]
+    for route in (REGISTER, LOOK_UP):
+        body = {"schemaType": "PROTOBUF", "schema": read}
+        id = call.request(f"POST /subjects/{subject}{route}{query}", body, [header])[1]["id"]
+        assert not BOX.misread(writer, call(f"GET /schemas/ids/{id}")["schema"])
+
+
 def test_a_companion_version_is_read_as_its_owner_until_the_owner_is_deleted(call):
     send(call, SOURCE)
     route = f"GET /subjects/{COMPANION}/versions/1"
