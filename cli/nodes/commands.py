@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 import click
+from click.core import ParameterSource
 
 from cli.nodes.errors import reporting_errors
 from cli.options import directory_option, reduce_replicas_option, throttle_option
@@ -80,6 +81,7 @@ def serve(
 
             nodes = {node.directory.name: node for node in load(file.parent.parent).nodes}
             node = nodes[file.parent.name]
+            node.hold_lock()
             wrap_net, log_file = network_faults.partitionable(node), node.log_file
         sys.exit(serve_node(file, assignments, {} if no_environment else os.environ, wrap_net, log_file))
 
@@ -255,10 +257,14 @@ def demo(port: int | None) -> None:
 
 @click.command()
 @directory_option
-@click.option("--purge", is_flag=True, help="Also delete the cluster's directory, if `up` has created it.")
+@click.option("--purge", is_flag=True, help="Also delete the cluster's files, and its directory if `up` created it.")
 @click.option("-y", "--yes", is_flag=True, help="With --purge on a terminal, do not ask for confirmation.")
-def down(directory: Path, purge: bool, yes: bool) -> None:
-    """Stop every node of a local cluster. Its data stays, unless you pass --purge."""
+@click.pass_context
+def down(ctx: click.Context, directory: Path, purge: bool, yes: bool) -> None:
+    """Stop every node of a local cluster. Its data stays, unless you pass --purge.
+
+    --purge needs --dir, except for the default cluster and for a cluster directly in the working directory.
+    """
     from testkit.local import purge as purging
     from testkit.local.cluster import load, stop_all
     from testkit.local.console_process import stop_console
@@ -268,9 +274,11 @@ def down(directory: Path, purge: bool, yes: bool) -> None:
 
     if purge:
         with reporting_errors("nothing was stopped or deleted"):
+            if ctx.get_parameter_source("directory") is ParameterSource.DEFAULT:
+                purging.check_unnamed(directory)
             purging.check_purge(load(directory))
         if not yes and sys.stdin.isatty():
-            click.confirm(f"Delete {directory}, with all records of the cluster?", abort=True, err=True)
+            click.confirm(f"Delete the cluster in {directory}, with all its records?", abort=True, err=True)
     with reporting_errors("the cluster cannot be stopped"):
         cluster = load(directory)
         stop_console(cluster)
@@ -286,8 +294,10 @@ def down(directory: Path, purge: bool, yes: bool) -> None:
         click.echo("no node was running")
     if purge:
         with reporting_errors("the directory cannot be deleted"):
-            purging.purge(cluster)
-        click.echo(f"deleted {cluster.directory}")
+            kept = purging.purge(cluster)
+        click.echo(f"deleted {'the cluster in ' if cluster.directory.exists() else ''}{cluster.directory}")
+        for path in kept:
+            click.echo(f"kept the log directory {path}, which is outside the cluster's directory")
 
 
 @click.command()

@@ -92,6 +92,21 @@ class LocalNode:
         """The node's pid, which is also its process group id, or None if it is not running."""
         return node_lock.owner(self.directory / "data")
 
+    def log_directories(self) -> list[Path]:
+        """Return the directories with the node's data: `data`, unless log.dir or log.dirs names others."""
+        config = self.config()
+        return [Path(each).resolve() for each in config.properties.list("log.dirs") or [config.log_dir]]
+
+    def hold_lock(self) -> None:
+        """Make this process the node's `pid`. A node locks its log directories itself, which need not include `data`.
+
+        Raises NodeRunning.
+        """
+        data = self.directory / "data"
+        if data.resolve() not in self.log_directories():
+            data.mkdir(exist_ok=True)
+            os.set_inheritable(node_lock.take(data), True)
+
     def config(self) -> NodeConfig:
         return node_config(BrokerProperties.of(self.settings()))
 
@@ -111,8 +126,10 @@ class LocalCluster:
     faults_url: str | None = None
     proxy_servers: str | None = None
     rest_proxy_url: str | None = None
-    #: Whether `up` found no directory or an empty one, which `down --purge` may therefore delete.
+    #: Whether `up` found no directory or an empty one, which `down --purge` may therefore empty.
     owns_directory: bool = False
+    #: Whether `up` created the directory, which `down --purge` may therefore delete. Release 0.12.0 did not record it.
+    created_directory: bool = False
 
     @property
     def bootstrap_servers(self) -> str:
@@ -154,6 +171,8 @@ class LocalCluster:
             content |= {"faults_url": self.faults_url, "proxy_servers": self.proxy_servers}
         if self.owns_directory:
             content["owns_directory"] = True
+        if self.created_directory:
+            content["created_directory"] = True
         temporary = self.directory / f".{CLUSTER_FILE}.{os.getpid()}"
         temporary.write_text(json.dumps(content, indent=2) + "\n")
         temporary.replace(self.directory / CLUSTER_FILE)
@@ -187,6 +206,9 @@ def discard(cluster: LocalCluster) -> None:
             (node.directory / "data").rmdir()
             node.properties_file.unlink()
             node.directory.rmdir()
+    if cluster.created_directory:
+        with suppress(OSError):
+            cluster.directory.rmdir()
 
 
 def load(directory: Path) -> LocalCluster:
@@ -201,8 +223,11 @@ def load(directory: Path) -> LocalCluster:
         for node, entry in zip(nodes, content["nodes"], strict=True):
             _migrate_absolute_paths(node, Path(entry["dir"]))
         addresses = map(content.get, ("schema_registry_url", "faults_url", "proxy_servers", "rest_proxy_url"))
-        cluster = LocalCluster(directory, content["cluster_id"], nodes, *addresses)
-        return replace(cluster, owns_directory=content.get("owns_directory") is True)
+        return replace(
+            LocalCluster(directory, content["cluster_id"], nodes, *addresses),
+            owns_directory=content.get("owns_directory") is True,
+            created_directory=content.get("created_directory") is True,
+        )
     except FileNotFoundError:
         advice = f"check --dir, or create one with: blumfeld up --dir {shell_path(directory)}"
         raise ClusterError(f"{directory.absolute()} holds no cluster; {advice}") from None

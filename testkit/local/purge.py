@@ -1,6 +1,6 @@
-"""Deletes the directory of a local cluster, if `blumfeld up` has created that directory and everything in it.
+"""Deletes the files of a local cluster, if `blumfeld up` has created everything in the cluster's directory.
 
-The contents of a node's data directory and of the object store are not inspected.
+The contents of a node's data directory, and of the cluster's own directory in the object store, are not inspected.
 """
 
 import re
@@ -10,17 +10,32 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import unquote
 
+from cluster.bucket.names import is_cluster_directory
 from cluster.config.store import URL_KEY
+from cluster.config.values import ConfigError
 from node.runtime.log_files import previous_file
 from node.runtime.node_lock import LOCK_FILE
 from testkit.local.cluster import CLUSTER_FILE, ClusterError, LocalCluster, LocalNode
 from testkit.local.secure_clients import JSON_FILE, LIBRDKAFKA_FILE
 from tools.default_cluster import default_directory
-from tools.local_cluster import CLIENT_FILE
+from tools.local_cluster import CLIENT_FILE, shell_path
 
 _SERVERS: Final = ("console", "registry", "rest-proxy", "fault-proxy")
 _LEFTOVER: Final = re.compile(rf"\.{re.escape(CLUSTER_FILE)}\.\d+|\.DS_Store")
 _NAMES_SHOWN: Final = 3
+
+
+def check_unnamed(directory: Path) -> None:
+    """Raise ClusterError if a cluster that was found without --dir may belong to another project."""
+    directory = directory.resolve()
+    here = Path.cwd()
+    if directory != default_directory().resolve() and here not in (directory, directory.parent):
+        fix = f"to delete it, pass --dir {shell_path(directory)}"
+        if (default_directory() / CLUSTER_FILE).exists():
+            fix += f"; to delete the default cluster, pass --dir {shell_path(default_directory())}"
+        raise ClusterError(
+            f"{directory} is not the default cluster, and not directly in the working directory -> {fix}"
+        )
 
 
 def check_purge(cluster: LocalCluster) -> None:
@@ -32,18 +47,63 @@ def check_purge(cluster: LocalCluster) -> None:
             "delete the cluster's files yourself"
         )
     own = set(_own_paths(cluster))
-    if others := sorted(str(path.relative_to(directory)) for path in _other_paths(directory, own)):
-        more = f" and {len(others) - _NAMES_SHOWN} more" if len(others) > _NAMES_SHOWN else ""
+    if others := list(_other_paths(directory, own)):
         raise ClusterError(
-            f"{directory} also holds {', '.join(others[:_NAMES_SHOWN])}{more}, which `blumfeld up` has not created -> "
+            f"{directory} also holds {_some_of(others, directory)}, which `blumfeld up` has not created -> "
             "move those files away, or run `down` without --purge"
+        )
+    if others := _other_objects(directory / "store", cluster.cluster_id):
+        raise ClusterError(
+            f"{directory} also holds {_some_of(others, directory)}, which may be the objects of another cluster -> "
+            f"run `down` without --purge, or delete {directory / 'store'} first if no other cluster needs that store"
         )
 
 
-def purge(cluster: LocalCluster) -> None:
-    """Delete the directory of a stopped cluster. Raises ClusterError and OSError."""
+def purge(cluster: LocalCluster) -> list[Path]:
+    """Delete the files of a stopped cluster, and its directory if `up` created it. Raises ClusterError and OSError.
+
+    Return the log directories that stay, because they are outside the cluster's directory.
+    """
     check_purge(cluster)
-    shutil.rmtree(cluster.directory.resolve())
+    directory = cluster.directory.resolve()
+    # The default directory is ours too, unless the user has made it a link.
+    is_ours = cluster.created_directory or directory == default_directory().parent.resolve() / default_directory().name
+    # Since `up`, the user may have moved the directory and linked to it, mounted it, or entered it.
+    is_in_use = cluster.directory.is_symlink() or directory.is_mount() or directory == Path.cwd()
+    log_directories = sorted({path for node in cluster.nodes for path in _log_directories(node)})
+    # The cluster's file goes last, so that a purge that has failed can be repeated.
+    for path in sorted(directory.iterdir(), key=lambda path: path.name == CLUSTER_FILE):
+        if path.is_dir() and not path.is_symlink():
+            shutil.rmtree(path)
+        else:
+            path.unlink()
+    if is_ours and not is_in_use:
+        directory.rmdir()
+    return [path for path in log_directories if path.exists()]
+
+
+def _log_directories(node: LocalNode) -> list[Path]:
+    try:
+        return node.log_directories()
+    except (OSError, ConfigError):
+        # A cluster whose settings are lost or invalid can still be purged.
+        return []
+
+
+def _some_of(paths: list[Path], directory: Path) -> str:
+    names = sorted(str(path.relative_to(directory)) for path in paths)
+    more = f" and {len(names) - _NAMES_SHOWN} more" if len(names) > _NAMES_SHOWN else ""
+    return ", ".join(names[:_NAMES_SHOWN]) + more
+
+
+def _other_objects(store: Path, cluster_id: str) -> list[Path]:
+    """Return what the store holds besides this cluster's directory. A cluster restored from the store needs both."""
+    if store.is_symlink() or not store.is_dir():
+        return []
+    found = [path for path in store.iterdir() if not _LEFTOVER.fullmatch(path.name)]
+    own = [path for path in found if is_cluster_directory(f"{path.name}/") and path.stem == cluster_id]
+    # Two clusters may have the same id, and their names do not tell which is this one.
+    return [path for path in found if [path] != own]
 
 
 def _other_paths(directory: Path, own: set[Path]) -> Iterator[Path]:

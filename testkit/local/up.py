@@ -264,9 +264,10 @@ def _find_or_create(
 ) -> LocalCluster:
     if not (directory / CLUSTER_FILE).exists():
         cluster_id = format_uuid(SystemRng().uuid())
-        is_unused = not directory.exists() or not any(directory.iterdir())
+        is_absent = not directory.exists()
+        is_unused = is_absent or not any(directory.iterdir())
         cluster = create(directory, nodes or DEFAULT_NODES, port or DEFAULT_PORT, cluster_id, settings)
-        cluster = replace(cluster, owns_directory=is_unused)
+        cluster = replace(cluster, owns_directory=is_unused, created_directory=is_absent)
         cluster.save()
         return cluster
     cluster = load(directory)
@@ -337,6 +338,7 @@ def _node_main(node: LocalNode) -> int:
     os.close(output)
     os.close(devnull)
     try:
+        node.hold_lock()
         config = node.config()
         set_up_logging(f"node-{node.node_id}", config)
         return run_node(config, node.settings(), partitionable(node), node.log_file)

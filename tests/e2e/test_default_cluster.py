@@ -66,3 +66,13 @@ def test_logs_prints_one_node_or_all_and_purge_deletes_only_what_up_has_created(
         finally:
             shell(f"blumfeld down --dir {directory} || true")
     assert ((tmp_path / "lab").exists(), (project / "store").exists()) == (False, True)
+
+
+def test_a_node_is_found_if_its_log_directory_is_elsewhere(shell, tmp_path):
+    servers = "--no-console --no-registry --no-rest-proxy"
+    shell(f"blumfeld up --detach -n 1 --port {free_ports(1)} {servers} --set log.dirs={tmp_path}/elsewhere")
+    shell("blumfeld node kill 1 && blumfeld node start 1 && blumfeld topic list")
+    output = shell("blumfeld down --purge").stdout
+    assert output.startswith("node 1 stopped\n")
+    assert f"kept the log directory {tmp_path}/elsewhere" in output
+    assert node_lock.owner(tmp_path / "elsewhere") is None
