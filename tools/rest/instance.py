@@ -247,7 +247,7 @@ class Instance(RebalanceListener):
                 if self.topics and (partition.topic in self.topics or partition in self._lost):
                     raise self._not_committed(f"nothing was committed, because {_name(partition)} is not assigned")
             commit = self.consumer._progress.commit_named(offsets, self._sent_topic_ids)
-            await self.consumer._commit(commit, self._cluster.deadline())
+            await self.consumer._commits.send(commit, self._cluster.deadline())
             self._on_committed({partition: each.offset for partition, each in offsets.items()})
         self._lost -= offsets.keys()
         self._end_committed_work()

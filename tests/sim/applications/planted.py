@@ -7,12 +7,14 @@ from typing import NamedTuple
 
 from client import offsets, sync
 from client.consumer.acknowledgements import Acknowledgements, TrackedRecord
+from client.consumer.commits import Commits
 from client.consumer.consumer import Consumer
 from client.consumer.fetcher import Fetcher
 from client.consumer.last_records import LastRecords
 from client.consumer.pending_commits import PendingCommits
 from client.consumer.progress import Progress
 from client.consumer.ready_records import ReadyRecords
+from client.consumer.rebalances import Rebalances
 from client.consumer.workers import Worker, raised
 from client.group.reconciled import ConsumerProtocolMembership
 from client.group.session import GroupSession
@@ -68,12 +70,12 @@ FAULTS = {
     "readers": [
         Fault("a cancelled worker is done", Worker.state.fget, "return State.INTERRUPTED", "return State.ENDED"),
         Fault("close overlooks an exception", LastRecords.on_end, "has_failed = ", "has_failed = False and "),
-        Fault("unmarked records are committed", Consumer._default_commit, "commit_stored", "commit_returned"),
+        Fault("unmarked records are committed", Commits._begin_default, "commit_stored", "commit_returned"),
         Fault("a rewind stays in place", Consumer.rewind, "self._progress.rewind()", "pass"),
         Fault(
             "a pause forgets the records in hand", Consumer.pause, "paused = ", "self._ready.in_hand = (); paused = "
         ),
-        Fault("a listener is cut short", Consumer._run_callback, "not is_cancelled", "True"),
+        Fault("a listener is cut short", Rebalances._run_callback, "not is_cancelled", "True"),
         Fault("a deleted topic's records stay ready", Progress.on_topics, "self._forget(recreated)", "pass"),
         Fault("a commit has no topic id", PendingCommits.add, "topic_id(partition)", "ZERO_UUID"),
     ],
@@ -90,7 +92,7 @@ FAULTS = {
             "a second pattern is ignored", GroupSession.subscribe_pattern, "_watcher = ", "_watcher = self._watcher or "
         ),
         Fault("a rewind resets again", Fetcher.on_committed_offset, "state.lowest_position is not None", "False"),
-        Fault("leaving precedes a commit", Consumer._leave_group, "await self._wait_for_commits(deadline)", "pass"),
+        Fault("leaving precedes a commit", Rebalances._leave_group, "await self._commits.wait(deadline)", "pass"),
         Fault("a former member commits", GroupSession.committer, "identity.generation < 0", "0 < 0"),
         Fault("an earlier commit wins", PendingCommits.add, "self._latest.setdefault", "{}.setdefault"),
         Fault("paused records block fetches", Fetcher.fetchable, " if state.is_active)", ")"),

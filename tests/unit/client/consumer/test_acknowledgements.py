@@ -285,8 +285,8 @@ def test_no_record_is_returned_until_a_refused_start_is_committed(monkeypatch):
             await real(*arguments, **keywords)
 
         async with explicit(fake, A, auto_commit_interval_ms=NEVER_MS) as consumer:
-            real, refusals = consumer._coordinator.commit, [KafkaError(ErrorCode.REBALANCE_IN_PROGRESS)] * 3
-            monkeypatch.setattr(consumer._coordinator, "commit", commit)
+            real, refusals = consumer._commits.coordinator.commit, [KafkaError(ErrorCode.REBALANCE_IN_PROGRESS)] * 3
+            monkeypatch.setattr(consumer._commits.coordinator, "commit", commit)
             await anext(consumer)
             assert committed(fake) == 0
 

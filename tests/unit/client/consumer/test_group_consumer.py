@@ -318,10 +318,10 @@ def test_an_automatic_commit_does_not_overwrite_a_later_manual_one() -> None:
         async with Consumer(settings(fake, auto_commit_interval_ms=0)) as consumer:
             consumer.assign([A])
             await consumer.poll(5000, max_records=1)
-            await consumer._wait_for_commits(consumer._cluster.deadline())
+            await consumer._commits.wait(consumer._cluster.deadline())
             await consumer.poll(5000, max_records=1)
             await consumer.commit()
-            await consumer._wait_for_commits(consumer._cluster.deadline())
+            await consumer._commits.wait(consumer._cluster.deadline())
             assert (await consumer.committed([A]))[A].offset == 2
 
     run(scenario)
