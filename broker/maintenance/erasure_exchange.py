@@ -15,7 +15,7 @@ from cluster.ids import TopicIdPartition, Uuid
 from cluster.metadata.image import BrokerImage, MetadataImage
 from cluster.rpc.broker_pb2 import ReadErasuresRequest, ReadErasuresResponse
 from cluster.seams import Clock, Disk, Net, Unavailable
-from cluster.storage import read_optional_file, replace_file
+from cluster.storage import FULL, read_optional_file, replace_file
 from cluster.tasks.wakeup import Wakeup
 
 log = logging.getLogger(__name__)
@@ -23,7 +23,7 @@ log = logging.getLogger(__name__)
 READ_ERASURES: Final = "blumfeld.broker.Broker/ReadErasures"
 INTERVAL_MS: Final = 1000
 TIMEOUT_MS: Final = 2000
-#: The shortest pause between two writes of the file, and between two rounds of calls.
+#: The pause between two rounds of calls, and between two writes of the file unless a request waits.
 PAUSE_MS: Final = 100
 
 
@@ -44,38 +44,44 @@ class ErasureExchange:
         self._read: dict[int, tuple[Uuid, int]] = {}
         for key, offset in parse_erasures(read_optional_file(self._disk, FILE, FILE_BYTES_MAX) or b""):
             erasures.add(key, offset)
-        self._changed, self._reading_due = Wakeup(), Wakeup()
-        #: The sequence number up to which a write has been tried, and the requests that wait for the next write.
-        self._tried_sequence = erasures.sequence
+        self._changed, self._reading_due, self._awaited = Wakeup(), Wakeup(), Wakeup()
+        #: The sequence number up to which the erasures are stored, or have met a full disk.
+        self._saved_sequence = erasures.sequence
+        #: The requests that wait for a write.
         self._waiters: list[Wakeup] = []
         erasures.on_change, erasures.ask_others = self._changed.set, self._read_soon
         net.serve_call(READ_ERASURES, self._serve)
 
     async def save(self) -> None:
-        disk, has_failed = self._disk, False
+        disk, failure = self._disk, None
         while True:
-            await (self._clock.sleep_ms(INTERVAL_MS) if has_failed else self._changed.wait())
+            if failure is None:
+                await self._changed.wait()
             sequence = self._erasures.sequence
             try:
                 await disk.start(partial(_save, disk, self._erasures.after(0))).wait()
-                has_failed = False
+                failure = None
             except OSError as error:
-                log.log(logging.DEBUG if has_failed else logging.WARNING, "%s is not written yet: %s", FILE, error)
-                has_failed = True
-            self._tried_sequence = sequence
-            for waiter in self._waiters:
-                waiter.set()
-            await self._clock.sleep_ms(PAUSE_MS)
+                log.log(logging.DEBUG if failure else logging.WARNING, "%s is not written yet: %s", FILE, error)
+                failure = error
+            if failure is None or failure.errno in FULL:
+                self._saved_sequence = sequence
+                for waiter in self._waiters:
+                    waiter.set()
+            await self._awaited.wait_at_most(self._clock, PAUSE_MS if failure is None else INTERVAL_MS)
 
-    async def wait_until_saved(self, timeout_ms: int) -> None:
-        """Wait for a write of the present erasures. Its failure ends the wait too: a full disk needs deletions."""
+    async def wait_until_saved(self, timeout_ms: int) -> bool:
+        """Return whether the present erasures were stored in time. A full disk counts as stored: it needs deletions."""
         sequence, deadline_ms, waiter = self._erasures.sequence, self._clock.now_ms() + timeout_ms, Wakeup()
+        if self._saved_sequence < sequence:
+            self._awaited.set()
         self._waiters.append(waiter)
         try:
-            while self._tried_sequence < sequence and (left_ms := deadline_ms - self._clock.now_ms()) > 0:
+            while self._saved_sequence < sequence and (left_ms := deadline_ms - self._clock.now_ms()) > 0:
                 await waiter.wait_at_most(self._clock, left_ms)
         finally:
             self._waiters.remove(waiter)
+        return self._saved_sequence >= sequence
 
     async def read_others(self) -> None:
         while True:

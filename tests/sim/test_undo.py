@@ -1,17 +1,23 @@
 """Which replicas keep deleted segments, that erased records are on none, and what a change of settings announces."""
 
 import asyncio
+import errno
+from types import SimpleNamespace
 
 import pytest
 
+from broker.log.deletion.erasures import FILE, parse_erasures
+from broker.maintenance import erasure_exchange
 from broker.metadata.live_properties import LiveProperties
 from client.admin.admin import AlterOperation, ConfigChange, ConfigResource, ResourceType
 from cluster.config.properties import BrokerProperties
-from cluster.errors import KafkaError
+from cluster.errors import ErrorCode, KafkaError
 from cluster.storage import DELETED_SEGMENTS
+from cluster.wire.messages.topics import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from tests.sim.test_tiered_changes import limit_disks
 from tests.sim.test_wrong_clock import shift_clocks
 from tests.sim.tiered_cluster import T0, TieredCluster, simulated, value, values
+from tools.backup.calls import BackupAdmin
 from tools.reports.removals import RemovalAdmin
 
 ALL, NONE = [list(range(30))] * 3, [[]] * 3
@@ -98,6 +104,108 @@ async def test_a_follower_asks_for_the_cause_of_a_deletion_at_once(lab):
         await lab.delete_before(offset)
         await asyncio.sleep(0.2)
         assert follower.log.files.deleted_segments.erasures.offset_of(follower.key) == offset
+
+
+def stored_erasure(lab):
+    """Return the offset that the leader's disk has for the only partition."""
+    file = lab.world.machines[lab.state().leader].media["broker"].files().get(FILE)
+    return max((offset for _, offset in parse_erasures(bytes(file.content))), default=0) if file else 0
+
+
+async def delete_without_retries(lab, offset, timeout_ms=30_000):
+    """Return the error code, and the stored erasure at the time of the response."""
+    topic = DeleteRecordsTopic(name="t", partitions=[DeleteRecordsPartition(partition_index=0, offset=offset)])
+    admin = lab.client(BackupAdmin)
+    connection, _ = await admin.cluster.leader_connection(T0, admin.cluster.deadline())
+    response = await connection.call(DeleteRecordsRequest(topics=[topic], timeout_ms=timeout_ms), timeout_ms=60_000)
+    return response.topics[0].partitions[0].error_code, stored_erasure(lab)
+
+
+def change_writes_of_erasures(monkeypatch, lab, delay_s=0, error_number=0):
+    """Affect no other file, so that the broker stays the leader."""
+    disk = lab.world.machines[lab.state().leader].running["broker"].disk
+
+    def start(work, start=disk.start):
+        if getattr(work, "func", None) is not erasure_exchange._save:
+            return start(work)
+
+        async def wait():
+            await asyncio.sleep(delay_s)
+            if error_number:
+                raise OSError(error_number, "injected")
+            await start(work).wait()
+
+        return SimpleNamespace(wait=wait)
+
+    monkeypatch.setattr(disk, "start", start)
+
+
+@pytest.mark.parametrize("error_number", [0, errno.ENOSPC])
+def test_deletions_in_a_row_wait_for_no_pause(monkeypatch, error_number):
+    async def story(lab):
+        await filled(lab, segment_bytes=2**20)
+        change_writes_of_erasures(monkeypatch, lab, error_number=error_number)
+        started_ms = lab.clock.now_ms()
+        for offset in range(1, 21):
+            assert await lab.delete_before(offset) == offset
+            assert stored_erasure(lab) == (0 if error_number else offset)
+        assert lab.clock.now_ms() - started_ms < 5 * erasure_exchange.PAUSE_MS
+
+    TieredCluster().run(story)
+
+
+def test_a_deletion_during_a_slow_write_waits_for_its_own_write(monkeypatch):
+    async def story(lab):
+        await filled(lab)
+        change_writes_of_erasures(monkeypatch, lab, delay_s=3)
+        first = asyncio.create_task(delete_without_retries(lab, 5))
+        await asyncio.sleep(1)
+        assert await delete_without_retries(lab, 9) == (ErrorCode.NONE, 9)
+        assert await first == (ErrorCode.NONE, 5)
+
+    TieredCluster().run(story)
+
+
+@pytest.mark.parametrize("is_tiered", [False, True])
+@pytest.mark.parametrize("failure", [{"delay_s": 8}, {"error_number": errno.EIO}], ids=["slow", "failing"])
+def test_a_deletion_that_is_not_stored_in_time_fails_and_can_be_repeated(monkeypatch, failure, is_tiered):
+    async def story(lab):
+        await lab.create(remote_storage_enable=is_tiered)
+        await lab.write(range(30))
+        with monkeypatch.context() as patched:
+            change_writes_of_erasures(patched, lab, **failure)
+            for _ in range(2):
+                assert await delete_without_retries(lab, 5, 3000) == (ErrorCode.REQUEST_TIMED_OUT, 0)
+        assert await delete_without_retries(lab, 5) == (ErrorCode.NONE, 5)
+        assert await lab.read() == values(range(5, 30))
+
+    TieredCluster().run(story)
+
+
+@simulated()
+async def test_a_deletion_with_a_timeout_of_zero_is_stored(lab):
+    await filled(lab)
+    assert await delete_without_retries(lab, 5, 0) == (ErrorCode.NONE, 5)
+
+
+@pytest.mark.parametrize("replicas", [1, 3])
+@pytest.mark.parametrize("seed", range(4))
+def test_a_power_loss_just_after_a_deletion_brings_no_record_back(seed, replicas):
+    async def story(lab):
+        await filled(lab, replicas=replicas, flush_messages=1)
+        await lab.delete_before(17)
+        epoch = lab.state().leader_epoch
+        for machine in lab.world.machines.values():
+            lab.world.power_off(machine)
+        for machine in lab.world.machines.values():
+            lab.world.power_on(machine)
+            for role in ("controller", "broker"):
+                lab.world.start_role(machine, role)
+        await lab.until(lambda: lab.state().leader_epoch > epoch and len(lab.state().isr) == replicas)
+        await asyncio.sleep(3)
+        assert await lab.read() == values(range(17, 30))
+
+    TieredCluster(seed=seed).run(story)
 
 
 @simulated()

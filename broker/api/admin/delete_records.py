@@ -3,7 +3,9 @@
 Versions 0-2. Offset -1 means the high watermark, which is also the upper limit (KIP-107). The leader's log start offset
 moves at once, and followers learn it with the next replication frame. Internal topics, and topics that are only
 compacted, are rejected. The response waits until this broker has stored the offset, so that no undo restores the
-records. For a tiered partition, it also waits until the controller has committed the offset.
+records. If that outlasts the request's timeout, the partition gets REQUEST_TIMED_OUT. Only a full disk, which needs
+deletions, responds without having stored it. For a tiered partition, the response also waits until the controller has
+committed the offset.
 
 With tagged fields of ours, a client instead gives up damaged offsets of the replica on this broker, for any topic.
 Other tagged fields have that replica compacted now, or allow the deletion in a compacted topic.
@@ -36,12 +38,12 @@ from cluster.wire.messages.topics import (
     DeleteRecordsTopicResult,
 )
 
-#: The log start offsets of tiered partitions that are still to be committed, each with its result.
-_Due = list[tuple[RemoteLogAlteration, DeleteRecordsPartitionResult]]
-#: A slow disk must not make the client time out, because the records are already deleted.
-_SAVE_WAIT_MS_MAX = 2000
-#: Takes a timeout in ms.
-WaitForErasures = Callable[[int], Awaitable[None]]
+#: The result of each deletion, and for a tiered partition the log start offset that is still to be committed.
+_Deletions = list[tuple[DeleteRecordsPartitionResult, RemoteLogAlteration | None]]
+#: Kafka deletes from a single replica even with a timeout of 0, so such a request needs time for a write here.
+_SAVE_WAIT_MS_MIN = 1000
+#: Takes a timeout in ms, and returns whether the erasures are stored.
+WaitForErasures = Callable[[int], Awaitable[bool]]
 
 
 class DeleteRecordsApi:
@@ -64,27 +66,34 @@ class DeleteRecordsApi:
     def delete_records(
         self, request: DeleteRecordsRequest, context: RequestContext
     ) -> HandlerResult[DeleteRecordsResponse]:
-        due: _Due = []
+        deletions: _Deletions = []
         response = DeleteRecordsResponse(
             topics=[
                 DeleteRecordsTopicResult(
-                    name=topic.name, partitions=[self._delete(topic.name, item, due) for item in topic.partitions]
+                    name=topic.name, partitions=[self._delete(topic.name, item, deletions) for item in topic.partitions]
                 )
                 for topic in request.topics
             ]
         )
-        return self._commit(due, response, request.timeout_ms) if due or self._wait_for_erasures else response
+        if self._wait_for_erasures is None and all(due is None for _, due in deletions):
+            return response
+        return self._store(deletions, response, request.timeout_ms) if deletions else response
 
-    async def _commit(self, due: _Due, response: DeleteRecordsResponse, timeout_ms: int) -> DeleteRecordsResponse:
-        if self._wait_for_erasures is not None:
-            await self._wait_for_erasures(min(timeout_ms, _SAVE_WAIT_MS_MAX))
-        errors = await self._commits.commit_all([item for item, _ in due], timeout_ms) if due else []
-        for (_, result), error in zip(due, errors, strict=True):
+    async def _store(
+        self, deletions: _Deletions, response: DeleteRecordsResponse, timeout_ms: int
+    ) -> DeleteRecordsResponse:
+        if self._wait_for_erasures and not await self._wait_for_erasures(max(timeout_ms, _SAVE_WAIT_MS_MIN)):
+            for result, _ in deletions:
+                result.low_watermark, result.error_code = -1, ErrorCode.REQUEST_TIMED_OUT
+            return response
+        tiered = [(result, due) for result, due in deletions if due is not None]
+        errors = await self._commits.commit_all([due for _, due in tiered], timeout_ms) if tiered else []
+        for (result, _), error in zip(tiered, errors, strict=True):
             if error is not None:
                 result.low_watermark, result.error_code = -1, error.code
         return response
 
-    def _delete(self, topic: str, item: DeleteRecordsPartition, due: _Due) -> DeleteRecordsPartitionResult:
+    def _delete(self, topic: str, item: DeleteRecordsPartition, deletions: _Deletions) -> DeleteRecordsPartitionResult:
         try:
             if item.offset == DAMAGED_RECORDS and self._repair is not None and item.last_damaged_offset >= 0:
                 name = TopicPartition(topic, item.partition_index)
@@ -107,6 +116,6 @@ class DeleteRecordsApi:
                 partition_index=item.partition_index, low_watermark=-1, error_code=error.code
             )
         result = DeleteRecordsPartitionResult(partition_index=item.partition_index, low_watermark=low_watermark)
-        if low_watermark > partition.tiers.start_offset:
-            due.append((alteration(partition, low_watermark), result))
+        is_due = low_watermark > partition.tiers.start_offset
+        deletions.append((result, alteration(partition, low_watermark) if is_due else None))
         return result
