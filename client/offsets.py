@@ -5,7 +5,6 @@ Sends one request per leader, and retries until the deadline for partitions whos
 Source: KIP-79, KIP-207 (a new leader whose high watermark is not current yet), KIP-734 (the maximum timestamp).
 """
 
-import asyncio
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
@@ -13,6 +12,7 @@ from client.arguments import check_by_partition, check_integer
 from client.errors import failure
 from client.network.client import Cluster
 from client.network.connection import Connection
+from client.network.leader_requests import LeaderEpochs, ask_leaders
 from client.network.retry import TRANSIENT, Deadline
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
@@ -79,86 +79,29 @@ async def list_offsets(
 
     Errors are returned per partition, not raised.
     """
-    results: dict[TopicPartition, OffsetAndTimestamp | KafkaError] = {}
 
-    async def attempt() -> None:
-        remaining = {
-            partition: timestamp
-            for partition, timestamp in wanted.items()
-            if not isinstance(results.get(partition), OffsetAndTimestamp)
+    def query(topic: str, number: int, leader_epoch: int) -> ListOffsetsPartition:
+        timestamp = wanted[TopicPartition(topic, number)]
+        return ListOffsetsPartition(partition_index=number, current_leader_epoch=leader_epoch, timestamp=timestamp)
+
+    async def ask(
+        connection: Connection, epochs: LeaderEpochs
+    ) -> dict[TopicPartition, OffsetAndTimestamp | KafkaError]:
+        timeout_ms = deadline.cap(cluster.config.request_timeout_ms)
+        topics = [
+            ListOffsetsTopic(name=topic, partitions=[query(topic, *each) for each in partitions.items()])
+            for topic, partitions in epochs.items()
+        ]
+        request = ListOffsetsRequest(
+            replica_id=-1, isolation_level=isolation_level, topics=topics, timeout_ms=timeout_ms
+        )
+        return {
+            TopicPartition(topic.name, item.partition_index): _result(topic.name, item)
+            for topic in (await connection.call(request, timeout_ms=timeout_ms)).topics
+            for item in topic.partitions
         }
-        for partition, result in (await _query_leaders(cluster, remaining, isolation_level, deadline)).items():
-            # The last attempt has only the rest of the time, so its timeout says less than an earlier error.
-            is_timeout = isinstance(result, KafkaError) and result.code is ErrorCode.REQUEST_TIMED_OUT
-            if not (is_timeout and partition in results):
-                results[partition] = result
-        for result in results.values():
-            if isinstance(result, KafkaError) and result.code in _RETRIABLE:
-                raise result
 
-    try:
-        await cluster.retrying(attempt, deadline, _RETRIABLE)
-    except KafkaError as error:
-        # The deadline passed. If it interrupted the first attempt, the partitions have no errors of their own.
-        for partition in wanted:
-            results.setdefault(partition, error)
-    return results
-
-
-async def _query_leaders(
-    cluster: Cluster, wanted: Mapping[TopicPartition, int], isolation_level: int, deadline: Deadline
-) -> dict[TopicPartition, OffsetAndTimestamp | KafkaError]:
-    results: dict[TopicPartition, OffsetAndTimestamp | KafkaError] = {}
-    by_connection: dict[Connection, list[tuple[TopicPartition, ListOffsetsPartition]]] = {}
-    for partition, timestamp in sorted(wanted.items()):
-        try:
-            connection, leader_epoch = await cluster.leader_connection(partition, deadline)
-        except KafkaError as error:
-            results[partition] = error
-            continue
-        query = ListOffsetsPartition(
-            partition_index=partition.partition, current_leader_epoch=leader_epoch, timestamp=timestamp
-        )
-        by_connection.setdefault(connection, []).append((partition, query))
-    responses = await asyncio.gather(
-        *(
-            _query_leader(cluster, connection, requested, isolation_level, deadline)
-            for connection, requested in by_connection.items()
-        )
-    )
-    for item in responses:
-        results.update(item)
-    return results
-
-
-async def _query_leader(
-    cluster: Cluster,
-    connection: Connection,
-    requested: list[tuple[TopicPartition, ListOffsetsPartition]],
-    isolation_level: int,
-    deadline: Deadline,
-) -> dict[TopicPartition, OffsetAndTimestamp | KafkaError]:
-    topics: dict[str, list[ListOffsetsPartition]] = {}
-    for partition, query in requested:
-        topics.setdefault(partition.topic, []).append(query)
-    timeout_ms = deadline.cap(cluster.config.request_timeout_ms)
-    request = ListOffsetsRequest(
-        replica_id=-1,
-        isolation_level=isolation_level,
-        topics=[ListOffsetsTopic(name=name, partitions=queries) for name, queries in topics.items()],
-        timeout_ms=timeout_ms,
-    )
-    try:
-        response = await connection.call(request, timeout_ms=timeout_ms)
-    except KafkaError as error:
-        return {partition: error for partition, _ in requested}
-    responses = {
-        TopicPartition(topic.name, item.partition_index): _result(topic.name, item)
-        for topic in response.topics
-        for item in topic.partitions
-    }
-    missing = failure(ErrorCode.UNKNOWN_SERVER_ERROR, detail="the broker omitted this partition from its response")
-    return {partition: responses.get(partition, missing) for partition, _ in requested}
+    return await ask_leaders(cluster, wanted, ask, deadline, _RETRIABLE)
 
 
 def _result(topic: str, item: ListOffsetsPartitionResponse) -> OffsetAndTimestamp | KafkaError:

@@ -30,6 +30,8 @@ from client.admin.signatures import check_arguments, check_fields
 from client.admin.transactions import TransactionAdmin
 from client.admin.users import UserAdmin
 from client.errors import ClientError, failure
+from client.network.connection import Connection
+from client.network.leader_requests import LeaderEpochs, ask_leaders
 from client.network.metadata import TopicMetadata, topic_metadata
 from client.network.retry import TRANSIENT, TRANSIENT_OR_UNKNOWN_TOPIC, Deadline
 from client.offsets import READ_UNCOMMITTED, OffsetAndTimestamp, list_offsets
@@ -52,6 +54,7 @@ from cluster.wire.messages.topics import (
     CreatePartitionsTopic,
     CreateTopicsRequest,
     DeleteRecordsPartition,
+    DeleteRecordsPartitionResult,
     DeleteRecordsRequest,
     DeleteRecordsTopic,
     DeleteTopicsRequest,
@@ -390,54 +393,49 @@ class Admin(
         self, before: Mapping[TopicPartition, int], *, timeout_ms: int | None = None
     ) -> dict[TopicPartition, int | KafkaError]:
         """Delete the records below each offset (all records for HIGH_WATERMARK). Return the new log start offsets."""
-        deadline = self._cluster.deadline(timeout_ms)
-        self._track(partition.topic for partition in before)
-        results: dict[TopicPartition, int | KafkaError] = {}
-        for partition, offset in sorted(before.items()):
-            try:
-                results[partition] = await self._cluster.retrying(
-                    partial(self._delete_before, partition, offset, deadline), deadline
-                )
-            except KafkaError as error:
-                results[partition] = error
-        return results
+        return await self._delete_before(before, self._cluster.deadline(timeout_ms))
 
     async def _delete_before(
-        self, partition: TopicPartition, offset: int, deadline: Deadline, *, even_if_compacted: bool = False
-    ) -> int:
-        connection, _ = await self._cluster.leader_connection(partition, deadline)
-        request = DeleteRecordsRequest(
-            topics=[
-                DeleteRecordsTopic(
-                    name=partition.topic,
-                    partitions=[
-                        DeleteRecordsPartition(
-                            partition_index=partition.partition, offset=offset, even_if_compacted=even_if_compacted
-                        )
-                    ],
-                )
-            ],
-            timeout_ms=self._broker_timeout_ms(deadline),
-        )
-        response = await connection.call(request, timeout_ms=self._request_timeout_ms(deadline))
-        for topic in response.topics:
-            for item in topic.partitions:
-                if item.error_code == ErrorCode.NONE:
-                    return item.low_watermark
-                raise _deletion_failure(item.error_code, f"{partition.topic}/{partition.partition}")
-        raise failure(ErrorCode.UNKNOWN_SERVER_ERROR, str(partition), "the broker's response is empty")
+        self, before: Mapping[TopicPartition, int], deadline: Deadline, *, even_if_compacted: bool = False
+    ) -> dict[TopicPartition, int | KafkaError]:
+        def deletion(topic: str, number: int) -> DeleteRecordsPartition:
+            offset = before[TopicPartition(topic, number)]
+            return DeleteRecordsPartition(partition_index=number, offset=offset, even_if_compacted=even_if_compacted)
+
+        async def ask(connection: Connection, epochs: LeaderEpochs) -> dict[TopicPartition, int | KafkaError]:
+            request = DeleteRecordsRequest(
+                topics=[
+                    DeleteRecordsTopic(name=topic, partitions=[deletion(topic, number) for number in numbers])
+                    for topic, numbers in epochs.items()
+                ],
+                timeout_ms=self._broker_timeout_ms(deadline),
+            )
+            response = await connection.call(request, timeout_ms=self._request_timeout_ms(deadline))
+            return {
+                TopicPartition(topic.name, item.partition_index): _deletion_result(topic.name, item)
+                for topic in response.topics
+                for item in topic.partitions
+            }
+
+        self._track(partition.topic for partition in before)
+        return await ask_leaders(self._cluster, before, ask, deadline, TRANSIENT)
 
 
-def _deletion_failure(number: int, subject: str) -> ClientError:
-    """Like `failure`. A response to DeleteRecords has no message that could name the policy."""
-    if number != ErrorCode.POLICY_VIOLATION:
-        return failure(number, subject)
-    return ClientError(
-        ErrorCode.POLICY_VIOLATION,
-        "the topic has cleanup.policy=compact, or is a read-only mirrored topic",
-        subject=subject,
-        advice="`blumfeld topic clear` deletes all records of a compacted topic",
-    )
+def _deletion_result(topic: str, item: DeleteRecordsPartitionResult) -> int | KafkaError:
+    """A response to DeleteRecords has no message, so this adds the causes that the error code does not name."""
+    subject = f"{topic}/{item.partition_index}"
+    match item.error_code:
+        case ErrorCode.NONE:
+            return item.low_watermark
+        case ErrorCode.POLICY_VIOLATION:
+            cause = "the topic has cleanup.policy=compact, or is a read-only mirrored topic"
+            advice = "`blumfeld topic clear` deletes all records of a compacted topic"
+        case ErrorCode.REQUEST_TIMED_OUT:
+            cause = "the deletion has begun, but is not stored yet, so a crash can still undo it"
+            advice = "repeat the deletion; if it fails again, check the disks with `blumfeld cluster status`"
+        case _:
+            return failure(item.error_code, subject)
+    return ClientError(ErrorCode(item.error_code), cause, subject=subject, advice=advice)
 
 
 def _to_creatable_topic(topic: NewTopic) -> CreatableTopic:

@@ -1,6 +1,5 @@
 """Empties or compacts a topic at once. Neither changes a config, so an interrupted call leaves nothing to undo."""
 
-from functools import partial
 from typing import TypeVar
 
 from client.admin.admin import HIGH_WATERMARK, Admin, ConfigResource, ResourceType
@@ -47,11 +46,9 @@ class TopicAdmin(Admin):
 
     async def clear(self, topic: str) -> None:
         """Delete all records. In Apache Kafka this fails for a topic that is only compacted."""
-        self._track([topic])
-        for partition in await self.partitions(topic):
-            deadline = self._cluster.deadline()
-            delete = partial(self._delete_before, partition, HIGH_WATERMARK, deadline, even_if_compacted=True)
-            await self._cluster.retrying(delete, deadline)
+        ends = dict.fromkeys(await self.partitions(topic), HIGH_WATERMARK)
+        for result in (await self._delete_before(ends, self._cluster.deadline(), even_if_compacted=True)).values():
+            checked(result)
 
     async def compact(self, topic: str, timeout_ms: int) -> None:
         """Return once every in-sync replica has compacted the present records. Also raises TimeoutError."""
