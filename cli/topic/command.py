@@ -175,13 +175,15 @@ def alter(
 def add_partitions(name: str, total: int, target: Target) -> None:
     """Add partitions to a topic. They cannot be removed later.
 
-    Afterwards, a key may map to a different partition.
+    Afterwards, a key may map to a different partition. So internal topics and _schemas are refused.
 
     \b
       blumfeld topic add-partitions orders -p 12
     """
     from cli.topic import run
 
+    if name in _INTERNAL:
+        raise click.UsageError(f"{name} is an internal topic: with more partitions, the state that it holds is lost")
     failures.run(run.add_partitions(target, name, total))
 
 

@@ -11,6 +11,7 @@ from client.admin.cluster import Reassignment
 from client.network.metadata import PartitionMetadata, TopicMetadata
 from cluster.errors import ErrorCode
 from cluster.ids import ZERO_UUID, format_uuid
+from cluster.metadata.topic_names import INTERNAL_TOPICS, SCHEMAS
 from cluster.records.record import NewRecord, build_batch
 from cluster.wire.messages.configs import DESCRIBE_CONFIGS
 from cluster.wire.messages.list_offsets import LIST_OFFSETS
@@ -176,6 +177,16 @@ def test_partitions_are_added(fake: FakeCluster, run: Run) -> None:
     assert result.stdout.startswith("orders has 4 partitions now;")
     assert len(fake.topics["orders"].logs) == 4
     assert run("topic", "add-partitions", "orders", "--total", "2").exit_code == 2
+
+
+@pytest.mark.parametrize("name", sorted({*INTERNAL_TOPICS, SCHEMAS}))
+def test_an_internal_topic_gets_no_more_partitions(fake: FakeCluster, run: Run, name: str) -> None:
+    fake.add_topic(name)
+    before = len(fake.topics[name].logs)
+    result = run("topic", "add-partitions", name, "--total", "60")
+    assert result.exit_code == 2
+    assert f"{name} is an internal topic" in result.stderr
+    assert len(fake.topics[name].logs) == before
 
 
 def test_every_command_has_an_example_in_its_help(run: Run) -> None:
