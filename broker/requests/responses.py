@@ -41,6 +41,8 @@ class SaslHandler(Protocol):
 CloseCallbacks: TypeAlias = dict[object, Callable[[], object]]
 #: A wrapper of librdkafka chooses the software name and version. Most keep "rdkafka" in one of them.
 _LIBRDKAFKA: Final = re.compile(r"rdkafka|^(confluent-kafka-|clickhouse|karafka|waterdrop)", re.IGNORECASE)
+#: The default of its `client.id`, which identifies some of the other wrappers.
+_LIBRDKAFKA_CLIENT_ID: Final = "rdkafka"
 
 
 class ClientSoftware:
@@ -82,7 +84,9 @@ class RequestContext(NamedTuple):
 
 def is_librdkafka(context: RequestContext) -> bool:
     """Return whether the workarounds for librdkafka apply. A client that is not recognized gets Kafka's behaviour."""
-    return context.software is not None and context.software.is_librdkafka
+    return context.client_id == _LIBRDKAFKA_CLIENT_ID or (
+        context.software is not None and context.software.is_librdkafka
+    )
 
 
 @value_class(frozen=True, slots=True)

@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 
 from broker.log.producers.state import SEQUENCE_MASK, WINDOW, is_after
 from broker.replication.partition import Partition
-from broker.requests.responses import ClientSoftware, RequestContext
+from broker.requests.responses import RequestContext, is_librdkafka
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition
 from cluster.records.batch import HEADER_SIZE, MAGIC, BatchHeader, unpack_header
@@ -60,7 +60,7 @@ class BatchOrder:
     def check(self, partition: Partition, header: BatchHeader, context: RequestContext) -> None:
         """Call this just before the append. Raise KafkaError unless Kafka's rules may judge the batch."""
         producers = partition.log.producers
-        if not (producers.is_ahead(header) and _is_protected(context.software)):
+        if not (producers.is_ahead(header) and _is_protected(context)):
             return
         position = _Position(partition.leading().role.leader_epoch, header.producer_epoch, header.base_sequence)
         producers.check_epoch(header.producer_id, header.producer_epoch)
@@ -90,5 +90,5 @@ class BatchOrder:
             evict_oldest(self._oldest)
 
 
-def _is_protected(software: ClientSoftware | None) -> bool:
-    return software is not None and (software.is_librdkafka or software.name in PROTECTED_CLIENTS)
+def _is_protected(context: RequestContext) -> bool:
+    return is_librdkafka(context) or (context.software is not None and context.software.name in PROTECTED_CLIENTS)

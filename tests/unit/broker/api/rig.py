@@ -326,7 +326,7 @@ class Broker:
         self.client_quotas = ClientQuotas()
         self.controller = ScriptedController(cluster_image() if image is None else image)
         self.replicas = Replicas(directory, self.controller)
-        self.software = ClientSoftware()
+        self.client_id, self.software = "test", ClientSoftware()
         self.software.identify("blumfeld-python")
         properties = BrokerProperties.of(settings or {})
         self.table: ApiTable = unprotected.apis(
@@ -354,7 +354,9 @@ class Broker:
         """Call the request's handler and return its raw result."""
         route = self.table[request.api.key]
         assert version in route.versions
-        return route.handle(request, RequestContext(version, "test", listener, "10.0.0.9:5000", software=self.software))
+        return route.handle(
+            request, RequestContext(version, self.client_id, listener, "10.0.0.9:5000", software=self.software)
+        )
 
     def ask(self, request: Request[Any], version: int, *, listener: str = "PLAINTEXT") -> Any:
         """Return the response of a handler that responds immediately."""

@@ -86,6 +86,17 @@ def test_a_client_that_is_not_listed_gets_kafkas_rules_at_once(tmp_path, name, c
     assert send(broker, 40) == code
 
 
+@pytest.mark.parametrize(
+    ("client_id", "version", "code"),
+    [("rdkafka", "1.0", RETRY), ("orders", "1.0-rdkafka", RETRY), ("orders", "1.0", OK), ("my-rdkafka", "1.0", OK)],
+)
+def test_librdkafka_with_its_own_software_name_is_recognized_by_its_id_or_version(tmp_path, client_id, version, code):
+    broker = alone(tmp_path)
+    broker.client_id = client_id
+    broker.software.identify("zig-kafka", version)
+    assert send(broker, 40) == code
+
+
 @pytest.mark.long
 def test_only_the_newest_refusals_are_kept(tmp_path):
     broker, order, header = alone(tmp_path), BatchOrder(), parse_header(numbered(5))
