@@ -57,6 +57,7 @@ from cluster.wire.schema import Request, Response
 #: The size of the receive buffer of a new or idle connection. Most of a broker's thousands of connections are idle.
 IDLE_SIZE: Final = 4 * 1024
 _IDLE_MS: Final = 10_000
+_LOGGED_ID_CHARS_MAX: Final = 100
 #: After a larger read, the connection waits for the next turn of the event loop. uvloop would read up to 32 times in a
 #: row, while the small requests of other clients wait.
 BULK_READ_BYTES: Final = 128 * 1024
@@ -380,7 +381,7 @@ class ClientConnection(asyncio.BufferedProtocol):
             if route is None and self._login.reason:
                 raise CloseConnection(f"{api_name(api_key)} is rejected because {self._login.reason}")
             if route is None or route.unsupported is None:
-                raise CloseConnection(f"{api_name(api_key)} version {version} is not supported")
+                raise CloseConnection(_unsupported_version(api_key, version, client_id, route))
             self._fill(self._append_slot(correlation_id, version, len(frame)), route.unsupported)
             return None, correlation_id
         context = RequestContext(
@@ -609,6 +610,14 @@ class ClientConnection(asyncio.BufferedProtocol):
         transport = self._transport
         if self._closing and self._responses.is_empty and transport is not None and not transport.is_closing():
             transport.close()
+
+
+def _unsupported_version(api_key: int, version: int, client_id: str | None, route: Route | None) -> str:
+    supported = "no version" if route is None else f"versions {route.versions[0]} to {route.versions[-1]}"
+    return (
+        f"{api_name(api_key)} version {version} is not supported: this broker serves {supported}. "
+        f"The client id is {(client_id or '')[:_LOGGED_ID_CHARS_MAX]!r}"
+    )
 
 
 def _decoding(header: KnownHeader, frame: Buffer) -> Iterator[tuple[Request[Any], int] | None]:

@@ -103,8 +103,9 @@ class ScramExchange:
             return self._failure("the last message is malformed")
         repeated = match["nonce"].removesuffix(self._nonce)
         if repeated and repeated != match["nonce"] and self._nonce.startswith(repeated):
-            # Apache Kafka rejects this too, since 4.0.
-            return self._failure("the client repeats its nonce, as librdkafka before 2.6.1 does: upgrade the client")
+            # Apache Kafka rejects this too, since 4.0. The reason says nothing of the user, so the client may know it.
+            reason = "the client repeats its nonce, as librdkafka before 2.6.1 does: upgrade the client"
+            return LoginFailure(f"{self._failure_message}: {reason}", reason)
         if match["nonce"] != self._nonce or binding != self._binding:
             return self._failure("the last message belongs to another login")
         auth_message = f"{self._transcript},{match['unproven']}".encode()

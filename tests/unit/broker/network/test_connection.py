@@ -252,6 +252,7 @@ async def test_a_handler_gets_the_clients_request_context() -> None:
         (b"\x00\x00\x00\x03abc", "truncated"),
         (b"\x00\x00\x00\x0a" + b"\x7f\xff\0\0\0\0\0\1\xff\xff", "ApiKey(32767) version 0 is not supported"),
         (b"\x00\x00\x00\x0a" + b"\0\0\0\2\0\0\0\1\xff\xff", "Produce version 2 is not supported"),
+        (b"\x00\x00\x00\x0d" + b"\0\0\0\2\0\0\0\1\0\3a\nb", "serves versions 3 to 11. The client id is 'a\\nb'"),
         (b"\x00\x00\x00\x0a" + b"\0\x0c\0\0\0\0\0\1\xff\xff", "HeartbeatRequest v0"),
     ],
 )

@@ -152,6 +152,13 @@ def test_an_unknown_user_is_indistinguishable_from_a_wrong_password() -> None:
     assert "nobody" not in found.reason
 
 
+@pytest.mark.parametrize("name", ["alice", "nobody"])
+def test_a_client_that_repeats_its_nonce_is_told_so_whoever_the_user_is(name: str) -> None:
+    failure = outcome(Users("alice"), f"n,,n={name},r=own", "ecila", lambda text: text.replace("r=own", "r=ownown"))
+    assert isinstance(failure, LoginFailure)
+    assert failure.client_message.endswith("as librdkafka before 2.6.1 does: upgrade the client")
+
+
 def test_a_delegation_token_is_rejected_as_an_unknown_user() -> None:
     found = outcome(Users("alice"), "n,,n=alice,r=client,tokenauth=true", "ecila")
     assert isinstance(found, LoginFailure)
