@@ -68,8 +68,9 @@ class ControllerServer:
         self._metadata_log = MetadataLog(clock, config.timeouts)
         fan_out = MetadataFanOut(self._metadata_log)
         machine = ControllerMachine(fan_out)
+        self._quorum: RunningQuorum
         if quorum is None:
-            self._quorum: RunningQuorum = PySyncObjQuorum(
+            self._quorum = PySyncObjQuorum(
                 config.node_id,
                 config.voters,
                 net,
@@ -80,6 +81,7 @@ class ControllerServer:
                 machine,
                 raft_settings(config, is_new=is_new),
                 config.controller_address,
+                has_topics=lambda: bool(machine.image.topics),
             )
         else:
             self._quorum = quorum(machine)

@@ -266,7 +266,7 @@ class ControllerService:
         if isinstance(request.command, RegisterBroker):
             if refusal := why_too_old(self._log.image, request.command):
                 return self._rejection(refusal, ErrorCode.UNSUPPORTED_VERSION)
-            self._sessions.on_competing_registration(request.command.broker_id, request.command.incarnation_id)
+            return _RESPONSE.encode(await self._register(request, request.command))
         if isinstance(request.command, ElectLeaders) and request.command.election is ElectionType.UNCLEAN:
             request = replace(request, command=await self._unclean_elections.with_logs(request.command))
             if len(_REQUEST.encode(request)) > COMMAND_SIZE_BYTES_MAX:
@@ -277,6 +277,22 @@ class ControllerService:
             except KafkaError as error:
                 return self._rejection(error.message, error.code)
         return _RESPONSE.encode(await self._propose(request))
+
+    async def _register(self, request: SubmitRequest, command: RegisterBroker) -> SubmitResponse:
+        self._sessions.on_competing_registration(command.broker_id, command.incarnation_id)
+        previous = self._log.image.brokers.get(command.broker_id)
+        response = await self._propose(request)
+        outcome = response.outcome
+        may_be_applied = isinstance(outcome, OutcomeUnknown) or (
+            isinstance(outcome, AppliedCommand) and not isinstance(outcome.result, CommandFailed)
+        )
+        if may_be_applied and previous is not None and previous.has_lost_disk(command.directory_id):
+            log.warning(
+                "broker %d is back with an empty or different disk, and has lost its replicas. It copies them from "
+                "other brokers, if they have any -> unless you have replaced the disk, check that it is mounted",
+                command.broker_id,
+            )
+        return response
 
     async def _change_voters(self, _peer: str, data: bytes) -> bytes:
         request = codec(ChangeVotersRequest).decode(data)

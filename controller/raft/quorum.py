@@ -60,7 +60,8 @@ class PySyncObjQuorum:
     """One controller of a quorum.
 
     `voters` is the configured list. Its ids are the initial voters if the disk is empty, and its addresses override the
-    stored ones. `address` is where others reach this node, unless `voters` says so.
+    stored ones. `address` is where others reach this node, unless `voters` says so. `has_topics` tells
+    a voter that has lost its disk from the slowest voter of a new cluster, once either has caught up.
 
     The Net must be named `controller-<node_id>` and must not be started yet. Everything runs on one event loop.
     """
@@ -77,7 +78,9 @@ class PySyncObjQuorum:
         state_machine: StateMachine,
         settings: RaftSettings = _DEFAULTS,
         address: Endpoint | None = None,
+        has_topics: Callable[[], bool] = lambda: False,
     ) -> None:
+        self._has_topics = has_topics
         self.node_id = node_id
         self._net = net
         self._clock = clock
@@ -387,6 +390,11 @@ class PySyncObjQuorum:
         elif self._membership is VoterMembership.VOTER and before is VoterMembership.OBSERVER:
             can_vote = " and can vote again" if self.node_id in self.voter_ids else ""
             log.info("raft: this controller has caught up with the quorum%s", can_vote)
+            if can_vote and self._has_topics():
+                log.warning(
+                    "raft: this voter started without its metadata, as with an empty disk, and has copied it from "
+                    "the others -> unless the voter or its disk is new, check that the disk is mounted"
+                )
 
     def _log_voters_change(self) -> None:
         ids = self.voter_ids

@@ -8,6 +8,7 @@ from cluster.config.keys import BROKER_KEYS
 from tests.chaos.lab import NODE_PORT, Lab
 from tests.chaos.machine import run
 from tests.chaos.network import Cut
+from tests.e2e.harness import logged_warnings
 from tests.guarantees import rows
 
 SMOKE = (rows.all_nodes_lose_power_with_flushing, rows.two_nodes_lose_power)
@@ -72,7 +73,8 @@ class Site:
 @pytest.mark.parametrize(
     "row", [pytest.param(row, marks=[pytest.mark.smoke] if row in SMOKE else []) for row in rows.ROWS]
 )
-def test_the_guarantee_holds(tmp_path, row):
+def test_the_guarantee_holds_and_a_warning_names_the_failure(tmp_path, row):
     with Lab(tmp_path, settings=DEFAULTS, intercepted=row in WRONG_CLOCKS) as lab:
         asyncio.run(row(Site(lab)))
         lab.check_logs()
+        rows.assert_named_in(logged_warnings(lab.local.nodes), row)

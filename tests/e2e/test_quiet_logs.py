@@ -1,8 +1,11 @@
-"""A healthy cluster logs no warning when its nodes start and stop."""
+"""A healthy cluster logs no warning when its nodes start and stop.
+
+The rows of tests/guarantees/rows.py check the opposite: each failure logs a warning that names it.
+"""
 
 import re
 
-from tests.e2e.harness import blumfeld, running_cluster
+from tests.e2e.harness import blumfeld, logged_warnings, running_cluster
 from tests.e2e.stored import run_command
 
 #: A long lease, so that a busy machine fences no broker.
@@ -20,8 +23,7 @@ def use_every_coordinator(cluster):
 
 def test_a_first_start_a_stop_a_restart_and_a_rolling_restart_log_no_warning(tmp_path):
     def assert_no_warning(step):
-        lines = [line for node in cluster.local.nodes for line in node.log_file.read_text().splitlines()]
-        found = [line for line in lines if re.search(" (WARNING|ERROR) ", line) and not _OF_THE_MACHINE.search(line)]
+        found = [line for line in logged_warnings(cluster.local.nodes) if not _OF_THE_MACHINE.search(line)]
         assert not found, f"after {step}:\n" + "\n".join(found)
 
     def wait_until_healthy():

@@ -5,6 +5,7 @@ its way: "stop", "kill", "power", or "disk", which also loses the disk. `site.up
 """
 
 import asyncio
+import re
 from contextlib import suppress
 
 from client.admin.cluster import ElectionType
@@ -189,3 +190,28 @@ ROWS = (
     one_broker_reaches_no_other_broker,
     a_disk_has_a_foreign_folder,
 )
+
+_FENCED = "fencing broker"
+_RESTARTED = "the replicas are back after a crash"
+#: For each row, what the nodes' warnings must say, as regular expressions.
+WARNINGS = {
+    one_node_fails: (f"{_FENCED} 1", f"{_FENCED} 2", "broker 3 is back with an empty or different disk"),
+    one_node_is_cut_off: (f"{_FENCED} 1", "no majority of the controllers .* from here 1@"),
+    two_nodes_lose_power: (f"{_FENCED} 2", f"{_FENCED} 3", "no majority of the controllers"),
+    all_nodes_are_killed: (_RESTARTED,),
+    the_last_two_nodes_are_killed: (f"{_FENCED} 1", _RESTARTED),
+    all_nodes_lose_power_with_flushing: (_RESTARTED,),
+    all_nodes_lose_power: (_RESTARTED,),
+    one_clock_is_days_ahead: (r"the clock of broker 1 is \d+ s ahead",),
+    one_clock_is_days_behind: (r"the clock of broker 1 is \d+ s behind",),
+    one_file_has_wrong_settings: ("log.retention.ms is '1' in the file of broker 1",),
+    one_port_is_hidden_from_the_other_nodes: ("cannot replicate .* from their leader, broker 1",),
+    one_broker_reaches_no_other_broker: ("broker 1 cannot reach broker 2",),
+    a_disk_has_a_foreign_folder: ("backup-20261229 is no log of this broker",),
+}
+
+
+def assert_named_in(warnings, row):
+    """`warnings` are all that the nodes have logged during the row."""
+    missing = [each for each in WARNINGS[row] if not any(re.search(each, line) for line in warnings)]
+    assert not missing, f"no warning has {missing}:\n" + "\n".join(warnings)

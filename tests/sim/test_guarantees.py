@@ -19,7 +19,7 @@ from client.consumer.consumer import Consumer
 from client.producer.producer import Producer
 from cluster.ids import TopicPartition
 from cluster.storage import replace_file
-from tests.guarantees.rows import FLUSHED, NODES, ROWS, SLOW_START_S, in_sync, started
+from tests.guarantees.rows import FLUSHED, NODES, ROWS, SLOW_START_S, assert_named_in, in_sync, started
 from tests.sim import disk
 from tests.sim.differing_inputs import give, set_clock
 from tests.sim.disk import Folder, Medium, SimDisk
@@ -105,10 +105,31 @@ def sync(entry):
 
 
 @pytest.mark.parametrize("row", ROWS)
-def test_the_guarantee_holds(row, monkeypatch):
+def test_the_guarantee_holds_and_a_warning_names_the_failure(row, monkeypatch, caplog):
+    async def story(site):
+        logging.disable(logging.INFO)
+        await row(site)
+
     monkeypatch.setattr(disk, "POWER_CUT_EFFECTS", disk.POWER_CUT_EFFECTS[:1])
     # With this seed, the new controller finds the stopped broker dead before those that lost power.
-    Site(seed=5).run(row)
+    Site(seed=5).run(story)
+    assert_named_in([each.getMessage() for each in caplog.records if each.name != "blumfeld.client"], row)
+
+
+@pytest.mark.parametrize("is_lost", [False, True])
+@pytest.mark.parametrize("role", ["broker", "controller"])
+def test_a_role_that_stopped_cleanly_warns_only_if_it_returns_without_its_disk(role, is_lost, caplog):
+    async def story(site):
+        await site.admin.create_topic(NewTopic(name="t"))
+        await site.down({3: "stop"})
+        if is_lost:
+            site.world.machines[3].media[role] = Medium(3)
+        logging.disable(logging.INFO)
+        site.up(3)
+        await asyncio.sleep(SLOW_START_S)
+
+    Site(seed=2).run(story)
+    assert len([each for each in caplog.messages if "empty" in each]) == is_lost
 
 
 @pytest.mark.parametrize("number", [(FIRST_OUTAGE + each) % len(OUTAGES) for each in range(OUTAGE_COUNT)])

@@ -216,7 +216,8 @@ class World:
                 append_entries_period_ms=self.scenario.raft_heartbeat_ms,
                 refuses_unclean_elections=not config.properties.boolean("unclean.leader.election.enable"),
             )
-            return PySyncObjQuorum(node, config.voters, net, disk, clock, rng, spawner, observed, settings)
+            parts = (node, config.voters, net, disk, clock, rng, spawner, observed, settings)
+            return PySyncObjQuorum(*parts, has_topics=lambda: bool(server.image.topics))
 
         server = ControllerServer(
             config=config, net=net, disk=disk, clock=clock, rng=rng, spawner=spawner, quorum=quorum
