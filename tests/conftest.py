@@ -15,6 +15,7 @@ from _pytest.faulthandler import fault_handler_stderr_fd_key, get_timeout_config
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
+from tests.invariants import fail_on_violations
 from tests.levels import GATE, LEVEL_VARIABLE, PIECES, QUICK, piece_of
 
 IS_GATE = os.environ.get(LEVEL_VARIABLE) == GATE
@@ -24,6 +25,7 @@ settings.register_profile(
     "blumfeld", settings.get_profile("fuzz"), derandomize=True, max_examples=30 if IS_GATE else 100
 )
 settings.load_profile("blumfeld")
+fail_on_violations()
 
 
 @pytest.fixture(scope="session", autouse=True)

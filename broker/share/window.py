@@ -22,6 +22,7 @@ from typing import Final, NamedTuple
 
 from broker.share.acknowledgements import OFFSETS_IN_FLIGHT_MAX, Acknowledgement
 from broker.share.settings import DeliverySettings
+from cluster.diagnostics.invariants import report_violation
 from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.messages.share_fetch import AcknowledgeType, AcquiredRecords
 from cluster.wire.messages.share_state import DeliveryState, StateBatch
@@ -68,6 +69,9 @@ class _Range:
     #: Why the records were given up. Neither is stored.
     is_rejected: bool = False
     reason: str = ""
+
+    def __str__(self) -> str:
+        return f"a queue's offsets {self.first} to {self.last}"
 
     @property
     def size(self) -> int:
@@ -174,6 +178,8 @@ class DeliveryWindow:
         return max(1, (offsets.first_delivery_size or offsets.size) >> (offsets.delivery_count - threshold + 1))
 
     def _lock(self, offsets: _Range, member_id: str, now_ms: int, acquired: list[AcquiredRecords]) -> None:
+        if offsets.state is not _AVAILABLE:
+            report_violation(f"{offsets} are acquired in the state {offsets.state.name}")
         offsets.state, offsets.member_id, offsets.acquired_ms = _ACQUIRED, member_id, now_ms
         offsets.delivery_count += 1
         offsets.first_delivery_size = offsets.first_delivery_size or offsets.size
@@ -345,6 +351,8 @@ class DeliveryWindow:
     # Ranges.
 
     def _set_state(self, offsets: _Range, state: DeliveryState) -> None:
+        if offsets.state in _COMPLETE and state is not offsets.state:
+            report_violation(f"{offsets} change from {offsets.state.name} to {state.name}")
         self.version += 1
         offsets.state, offsets.version, offsets.retry_at_ms = state, self.version, None
 
@@ -360,7 +368,15 @@ class DeliveryWindow:
         """Return ranges that cover exactly `first` to `last`, except for offsets below the start offset."""
         self._extend_to(last + 1)
         begin = self._split_at(first)
-        return self._ranges[begin : self._split_at(last + 1)]
+        covering = self._ranges[begin : self._split_at(last + 1)]
+        next_offset = max(first, self.start_offset)
+        for each in covering:
+            if each.first <= next_offset:
+                next_offset = each.last + 1
+        if next_offset <= last:
+            window = f"a queue's window from offset {self.start_offset}"
+            report_violation(f"{window} has a gap among the offsets {first} to {last}")
+        return covering
 
     def _extend_to(self, end_offset: int) -> None:
         if end_offset > self.end_offset:

@@ -105,6 +105,12 @@ groups:
         annotations:
           summary: "The disk of the {{ $labels.role }} of {{ $labels.instance }} hangs. Check the device and its mount."
 
+      - alert: BlumfeldInvariantViolated
+        expr: blumfeld_invariant_violations_total{job="blumfeld"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.role }} of {{ $labels.instance }} has found a bug in Blumfeld. Report it with the node's log."
+
       - alert: BlumfeldUncleanElection
         expr: sum(increase(kafka_controller_controllerstats_uncleanleaderelections_total{job="blumfeld"}[10m])) > 0
         labels: {severity: critical}

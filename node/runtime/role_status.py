@@ -12,6 +12,7 @@ from cluster.tasks import steps
 from controller.server import ControllerServer
 from node.monitoring.channel import Report, Request
 from node.runtime.stall_watch import StallWatch
+from node.runtime.violations import Violations
 
 #: A step of the cluster's metrics is short, and on a busy broker a turn for each would exceed the monitor's timeout.
 _STEPS_PER_TURN = 10
@@ -24,6 +25,7 @@ class RoleStatus:
         server: BrokerServer | ControllerServer,
         disk_watchdog: DiskWatchdog,
         stalls: StallWatch,
+        violations: Violations,
         certificate_expiries: Callable[[], list[CertificateExpiry]],
         *,
         series_max: int,
@@ -32,6 +34,7 @@ class RoleStatus:
         self._server = server
         self._disk_watchdog = disk_watchdog
         self._stalls = stalls
+        self._violations = violations
         self._certificate_expiries = certificate_expiries
         self._series_max = series_max
 
@@ -58,6 +61,7 @@ class RoleStatus:
     def _metrics(self) -> Iterator[Metric]:
         yield from self._server.metrics()
         yield from self._stalls.metrics()
+        yield self._violations.metric()
         series = [(self._role, int(self._disk_watchdog.is_hung))]
         yield Metric("blumfeld_disk_hung", "gauge", "1 while the role's disk counts as hung.", ("role",), series)
         if expiries := self._certificate_expiries():

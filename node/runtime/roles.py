@@ -29,6 +29,7 @@ from cluster.config.node import BoundListener, NodeConfig
 from cluster.config.store import URL_KEY
 from cluster.config.tls import CertificateStores
 from cluster.config.values import ConfigError
+from cluster.diagnostics import invariants
 from cluster.host.clock import SystemClock
 from cluster.host.disk import HostDisk
 from cluster.host.rng import SystemRng
@@ -52,6 +53,7 @@ from node.runtime.registry_role import run_registry
 from node.runtime.rest_proxy_role import run_rest_proxy
 from node.runtime.role_status import RoleStatus
 from node.runtime.stall_watch import StallWatch
+from node.runtime.violations import Violations
 
 if TYPE_CHECKING:
     from cluster.net.tls_port import TlsPorts
@@ -111,7 +113,7 @@ def run_child(
 def run_controller(config: NodeConfig, wrap_net: NetWrapper | None, channel: Channel | None) -> int:
     """Run this node's controller until SIGTERM and return the exit code."""
 
-    def build(stalls: StallWatch) -> Server:
+    def build(stalls: StallWatch, violations: Violations) -> Server:
         # The broker writes its cluster id to the directory only after the cluster has been bootstrapped.
         data_owner = check_owner(HostDisk(config.log_dir), cluster_id=config.cluster_id, node_id=config.node_id)
         spawner = TaskSpawner(_fail_stop)
@@ -138,7 +140,9 @@ def run_controller(config: NodeConfig, wrap_net: NetWrapper | None, channel: Cha
             # An active controller gives way after half of the timeout.
             watchdog = DiskWatchdog(disk, SystemClock(), config.properties.integer("blumfeld.disk.timeout.ms") // 2)
             spawner.spawn(watchdog.run(), "disk-watchdog")
-            channel.serve(_status("controller", config, server, watchdog, stalls, auth.expiries).report, spawner)
+            channel.serve(
+                _status("controller", config, server, watchdog, stalls, violations, auth.expiries).report, spawner
+            )
         return server
 
     return _run("controller", config, build)
@@ -156,7 +160,7 @@ def run_broker(
 ) -> int:
     """Run one of the node's brokers until SIGTERM and return the exit code."""
 
-    def build(stalls: StallWatch) -> Server:
+    def build(stalls: StallWatch, violations: Violations) -> Server:
         spawner = TaskSpawner(_fail_stop)
         net, auth = _build_net("broker", config, spawner)
         disk = HostDisk(config.log_dir)
@@ -188,7 +192,7 @@ def run_broker(
         )
         auth.image = lambda: server.image
         net.set_cluster(lambda: server.image.cluster_id)
-        status = _status("broker", config, server, server.disk_watchdog, stalls, expiries)
+        status = _status("broker", config, server, server.disk_watchdog, stalls, violations, expiries)
         if readiness_file := config.properties.string("blumfeld.readiness.file"):
             others = readiness_files(config, broker_ids)
             reporting = report_readiness(readiness_file, lambda: status.why_not_ready() or why_others_not_ready(others))
@@ -221,10 +225,11 @@ def _status(
     server: BrokerServer | ControllerServer,
     disk_watchdog: DiskWatchdog,
     stalls: StallWatch,
+    violations: Violations,
     expiries: Callable[[], list[CertificateExpiry]],
 ) -> RoleStatus:
     series_max = config.properties.integer("blumfeld.metrics.series.max")
-    return RoleStatus(role, server, disk_watchdog, stalls, expiries, series_max=series_max)
+    return RoleStatus(role, server, disk_watchdog, stalls, violations, expiries, series_max=series_max)
 
 
 def _tls_ports(config: NodeConfig, auth: NodeAuth) -> "TlsPorts | None":
@@ -281,14 +286,15 @@ def _build_net(role: str, config: NodeConfig, spawner: TaskSpawner) -> tuple[Loo
     return net, auth
 
 
-def _run(role: str, config: NodeConfig, build: Callable[[StallWatch], Server]) -> int:
+def _run(role: str, config: NodeConfig, build: Callable[[StallWatch, Violations], Server]) -> int:
     name = f"{role}-{config.node_id}"
     set_up_logging(name, config)
     _set_up_memory()
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
         runner.get_loop().set_exception_handler(_on_loop_exception)
-        stalls = StallWatch(role)
-        return runner.run(_serve(name, partial(build, stalls), stalls.start))
+        stalls, violations = StallWatch(role), Violations(role)
+        invariants.listeners[:] = [violations.on_violation]
+        return runner.run(_serve(name, partial(build, stalls, violations), stalls.start))
 
 
 def _set_up_memory() -> None:

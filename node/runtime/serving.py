@@ -6,6 +6,7 @@ import importlib
 import logging
 import os
 import socket
+import sys
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, closing
 from functools import partial
@@ -96,6 +97,11 @@ def run_node(
     from node.runtime.supervisor import Main, Role, Supervisor
 
     log.info("blumfeld %s, %s", VERSION, describe_build())
+    if sys.flags.optimize:
+        log.warning(
+            "PYTHONOPTIMIZE or -O has turned off this node's assertions, so a bug can corrupt data where it would "
+            "otherwise stop the node -> start the node without that option"
+        )
     for line in describe_ports(config):
         log.info("%s", line)
     for warning in config.properties.warnings:

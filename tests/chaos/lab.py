@@ -26,6 +26,7 @@ from tests.chaos.machine import CommandFailed, NotAllowed, owned_name, require_r
 from tests.chaos.network import CLIENTS, Cut, Network, address
 from tests.e2e.harness import Cluster, describe_partitions, wait_for
 from tests.e2e.processes import roles
+from tests.invariants import VIOLATED
 
 NODES: Final = (1, 2, 3)
 CLIENT_PORT: Final = 9092
@@ -269,12 +270,13 @@ class Lab(Cluster):
             self.wait_in_service(*down)
 
     def check_logs(self) -> None:
-        """Assert that no node logged an unexpected exception."""
+        """Assert that no node logged an unexpected exception or a violated invariant."""
         for node in self.local.nodes:
             unexpected = [
                 line for line in _errors(self.log_text(node.node_id)) if not line.startswith(_EXPECTED_EXCEPTIONS)
             ]
             assert not unexpected, f"{node.log_file}: {unexpected[:3]}"
+            assert VIOLATED not in self.log_text(node.node_id), node.log_file
 
     def _end(self) -> None:
         self.kill(*NODES)

@@ -8,7 +8,7 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
@@ -31,6 +31,7 @@ from confluent_kafka.cimpl import NewTopic
 from testkit.local.cluster import LocalCluster, LocalNode, load, signal_node, wait_until_down
 from testkit.local.free_ports import free_ports
 from testkit.local.up import start_nodes
+from tests.invariants import VIOLATED
 from tools.verify.history import EXAMPLES_MAX, Kind, Operation, analyse, dump
 
 BLUMFELD = (sys.executable, "-P", "-m", "blumfeld")
@@ -39,6 +40,7 @@ _DIRECTORIES: dict[str, Path] = {}
 _SEGMENT = re.compile(r"[0-9]{20}")
 #: A traceback, with the message before it.
 _TRACEBACK = re.compile(r"^(.*\n)?.*Traceback \(most recent call last\)(.*\n?){1,60}", re.MULTILINE)
+_VIOLATION = re.compile(f"{VIOLATED}.*")
 
 
 def blumfeld(*arguments: str, check: bool = True) -> subprocess.CompletedProcess[str]:
@@ -80,11 +82,18 @@ def running_cluster(
     check_logs(directory)
 
 
+def logged_warnings(nodes: Iterable[LocalNode]) -> list[str]:
+    """Return the lines of the nodes' logs that are warnings or errors."""
+    lines = (line for node in nodes for line in node.log_file.read_text(errors="replace").splitlines())
+    return [line for line in lines if re.search(" (WARNING|ERROR) ", line)]
+
+
 def check_logs(directory: Path) -> None:
-    """Fail if a node or a console has logged an unexpected exception in a file below `directory`."""
+    """Fail if a node or a console has logged an exception or a violated invariant in a file below `directory`."""
     for file in directory.rglob("*.log"):
         if file.is_file() and not _SEGMENT.match(file.name):
-            found = _TRACEBACK.search(file.read_text(errors="replace"))
+            text = file.read_text(errors="replace")
+            found = _TRACEBACK.search(text) or _VIOLATION.search(text)
             assert found is None, f"{file}:\n{found.group()}"
 
 

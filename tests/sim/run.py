@@ -23,6 +23,7 @@ from unittest.mock import patch
 from broker.metadata.link import watch
 from client.admin import users
 from cluster.ids import TopicIdPartition
+from tests.invariants import fail_on_violations
 from tests.sim.access_changes import AccessChanges
 from tests.sim.balancing import Balancing
 from tests.sim.bounds import idle_tasks_max, running_tasks
@@ -94,6 +95,7 @@ def run_story(world: World, story: Coroutine[Any, Any, None]) -> None:
 
 @contextmanager
 def _simulation_settings() -> Iterator[None]:
+    fail_on_violations()
     with (
         warnings.catch_warnings(),
         # Small clusters have no large metadata updates, so lower the threshold to exercise decoding off the loop.

@@ -58,6 +58,17 @@ class State(IntEnum):
         return self in (State.PREPARE_COMMIT, State.PREPARE_ABORT)
 
 
+#: In protocol v2, a producer may abort although no transaction is open.
+_AFTER_NO_TRANSACTION: Final = (State.EMPTY, State.ONGOING, State.COMPLETE_ABORT)
+_NEXT_STATES: Final = {
+    State.EMPTY: _AFTER_NO_TRANSACTION,
+    State.ONGOING: (State.ONGOING, State.PREPARE_COMMIT, State.PREPARE_ABORT),
+    State.PREPARE_COMMIT: (State.COMPLETE_COMMIT,),
+    State.PREPARE_ABORT: (State.COMPLETE_ABORT,),
+    State.COMPLETE_COMMIT: _AFTER_NO_TRANSACTION,
+    State.COMPLETE_ABORT: _AFTER_NO_TRANSACTION,
+}
+
 #: State names that tools may filter by, besides those of `State`. Kafka uses them, and Blumfeld does not.
 KAFKA_ONLY_STATES: Final = frozenset({"Dead", "PrepareEpochFence"})
 
@@ -254,6 +265,18 @@ def completed(txn: Transaction, now_ms: int) -> Transaction:
 def successor(txn: Transaction) -> Producer:
     """Return the id and epoch that the producer has once the decided transaction is complete."""
     return txn.producer if txn.next_id == NO_PRODUCER_ID else Producer(txn.next_id, 0)
+
+
+def wrong_step(old: Transaction | None, new: Transaction) -> str | None:
+    """Return why `new` cannot follow `old`, or None. This is checked apart from the transitions above."""
+    state = State.EMPTY if old is None else old.state
+    if new.state not in _NEXT_STATES[state]:
+        return f"changes from {state.title} to {new.state.title}"
+    if old is not None and new.producer_id == old.producer_id and new.producer_epoch < old.producer_epoch:
+        return f"has the producer epoch {new.producer_epoch} after {old.producer_epoch}"
+    if old is not None and state is State.ONGOING and not old.partitions <= new.partitions:
+        return "loses partitions before their markers are written"
+    return None
 
 
 # Records.

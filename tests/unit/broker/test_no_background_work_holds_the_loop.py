@@ -26,6 +26,7 @@ from cluster.wire.messages.groups import JoinGroupRequest, JoinGroupRequestProto
 from node.monitoring.channel import Request
 from node.runtime.role_status import RoleStatus
 from node.runtime.stall_watch import StallWatch
+from node.runtime.violations import Violations
 from tests.fakes.virtual_loop import run
 from tests.fakes.work import longest_turn
 from tests.unit.broker.api.rig import cluster_image, partition_image
@@ -161,7 +162,15 @@ async def sleep_in_turns(seconds):
 
 async def scrape(request, **methods):
     server = SimpleNamespace(why_not_ready=lambda: None, **methods)
-    status = RoleStatus("broker", server, SimpleNamespace(is_hung=False), StallWatch("broker"), list, series_max=10**6)
+    status = RoleStatus(
+        "broker",
+        server,
+        SimpleNamespace(is_hung=False),
+        StallWatch("broker"),
+        Violations("broker"),
+        list,
+        series_max=10**6,
+    )
     report, lines = await longest_turn(lambda: status.report(request))
     return {metric.name: len(metric.series) for metric in report.metrics}, lines
 

@@ -26,6 +26,7 @@ NODE_FAULTS = {
     "CertificateExpires": ("blumfeld_certificate_expiry_timestamp_seconds", 15 * 86400, f"{14 * 86400}x20"),
     "DiskFull": ("blumfeld_disk_full", 0, "1x20"),
     "DiskHung": ("blumfeld_disk_hung", 0, "1x20"),
+    "InvariantViolated": ("blumfeld_invariant_violations_total", 0, "1x20"),
     "UncleanElection": ("kafka_controller_controllerstats_uncleanleaderelections_total", 3, "3x15 4x4"),
     "DiskAlmostFull": ("blumfeld_disk_free_bytes", 11, "9x20"),
     "StoreOutdated": ("blumfeld_store_outdated", 0, "1x20"),
