@@ -23,6 +23,7 @@ from cluster.former_names import add_former_names
 from tools.default_cluster import known_clusters
 from tools.local_cluster import (
     CLIENT_FILE,
+    CLIENT_FILE_VARIABLE,
     CLUSTER_FILE,
     DIRECTORY_VARIABLE,
     IS_DEFAULT_KEY,
@@ -249,9 +250,16 @@ def _resolve_target(
                     click.echo(f"using the cluster in {directory}, and not the one at {local[0]}", err=True)
     click.get_current_context().meta[LOCAL_DIRECTORY_KEY] = directory
     if from_file is None:
-        from_file = {} if directory is None else read_local_client_file(directory, settings)
+        from_file = _settings_of_run(servers) if directory is None else read_local_client_file(directory, settings)
     other_settings = {key: value for key, value in settings.items() if key != "bootstrap.servers"}
     return Target(bootstrap_servers=servers, timeout_ms=timeout_ms, settings=other_settings, file_settings=from_file)
+
+
+def _settings_of_run(servers: str) -> dict[str, str]:
+    """Return the client settings of `blumfeld run --secure`. No other cluster gets its password."""
+    name = os.environ.get(CLIENT_FILE_VARIABLE, "")
+    settings = read_client_file(Path(name), CLIENT_FILE_VARIABLE) if os.path.isfile(name) else {}
+    return settings if set(servers.split(",")) <= set(settings.get("bootstrap.servers", "").split(",")) else {}
 
 
 def _local_servers() -> list[str]:

@@ -153,6 +153,8 @@ class Connections:
         self.unsent_bytes += change
 
     def warn(self, text: str) -> None:
+        # A secured test cluster reports every failed authentication, also beyond the rate limit.
+        log.debug("%s", text)
         self._warnings.warn(text)
 
     def _sweep(self) -> None:

@@ -7,8 +7,8 @@ from typing import Any, TypeVar
 
 import click
 
-from tools.local_cluster import IS_DEFAULT_KEY, LOCAL_DIRECTORY_KEY
-from tools.registry_target import URL_VARIABLE, RegistryTarget
+from tools.local_cluster import DIRECTORY_VARIABLE, IS_DEFAULT_KEY, LOCAL_DIRECTORY_KEY
+from tools.registry_target import AUTHORITY_VARIABLE, URL_VARIABLE, RegistryTarget
 from tools.target import Target
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -21,6 +21,10 @@ def registry_options(command: F) -> F:
         context = click.get_current_context()
         directory = context.meta.get(LOCAL_DIRECTORY_KEY)
         from_environment = None if registry_url or context.params.get("directory") else os.environ.get(URL_VARIABLE)
+        if from_environment and registry_ca is None and (authority := os.environ.get(AUTHORITY_VARIABLE)):
+            registry_ca = Path(authority)
+        # Under `blumfeld run --secure`, --dir selects the administrator instead of the user in the environment.
+        is_of_run = str(context.params.get("directory")) == os.environ.get(DIRECTORY_VARIABLE)
         registry = RegistryTarget(
             target=target,
             directory=directory and directory.absolute(),
@@ -28,6 +32,7 @@ def registry_options(command: F) -> F:
             is_from_environment=bool(from_environment),
             is_default=IS_DEFAULT_KEY in context.meta and not (registry_url or from_environment),
             authority_file=registry_ca,
+            login="" if is_of_run and not registry_url else None,
         )
         return command(registry=registry, **kwargs)
 
