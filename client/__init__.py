@@ -47,6 +47,8 @@ if TYPE_CHECKING:
     from client.consumer.consumer import CommitCallback as CommitCallback
     from client.consumer.consumer import Consumer as Consumer
     from client.consumer.decoder import DeserializationError as DeserializationError
+    from client.consumer.health import ConsumerHealth as ConsumerHealth
+    from client.consumer.health import PartitionHealth as PartitionHealth
     from client.consumer.record_reader import ConsumerRecord as ConsumerRecord
     from client.consumer.subscription import RebalanceListener as RebalanceListener
     from client.consumer.subscription import SubscriptionPattern as SubscriptionPattern
@@ -136,6 +138,7 @@ _MODULES = {
     "client.config": ("Setting",),
     "client.consumer.consumer": ("CommitCallback", "Consumer"),
     "client.consumer.decoder": ("DeserializationError",),
+    "client.consumer.health": ("ConsumerHealth", "PartitionHealth"),
     "client.consumer.record_reader": ("ConsumerRecord",),
     "client.consumer.subscription": ("RebalanceListener", "SubscriptionPattern"),
     "client.errors": ("AbortableError", "AuthenticationError", "ClientError", "FatalError"),

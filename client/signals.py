@@ -1,9 +1,11 @@
 """Signal handlers that ask a worker to stop."""
 
+import asyncio
 import os
 import signal
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from types import FrameType
 from typing import Any
 
@@ -16,6 +18,18 @@ class StopSignals:
     def __init__(self, stop: Callable[[], None]) -> None:
         self.stop = stop
         self._handlers: list[_Handler] = []
+
+    @classmethod
+    @contextmanager
+    def unless_handled(cls, stop: Callable[[], None], *, is_enabled: bool) -> Iterator[None]:
+        """Call `stop` at SIGTERM and SIGINT during the block, unless the program or its server handles them."""
+        signals = cls(stop)
+        try:
+            if is_enabled and threading.current_thread() is threading.main_thread():
+                signals.install([each for each in (signal.SIGTERM, signal.SIGINT) if _is_unhandled(each)])
+            yield
+        finally:
+            signals.restore()
 
     def install(self, signals: Sequence[int]) -> None:
         """Raises ValueError outside the main thread."""
@@ -59,6 +73,13 @@ class _Handler:
         for client in own:
             client.restore()
             client.stop()
+
+
+def _is_unhandled(number: int) -> bool:
+    """Whether a signal has its default effect, which for Ctrl-C under `asyncio.run` is to cancel the main task."""
+    handler = signal.getsignal(number)
+    is_asyncio = isinstance(getattr(getattr(handler, "func", None), "__self__", None), asyncio.Runner)
+    return is_asyncio or isinstance(handler, _Handler) or handler in (signal.SIG_DFL, signal.default_int_handler)
 
 
 def _check_signal(number: object) -> None:

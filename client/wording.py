@@ -8,6 +8,15 @@ def count(number: int, noun: str, plural: str = "") -> str:
     return f"{number:,} {noun if number == 1 else plural or f'{noun}s'}"
 
 
+def describe_exception(error: BaseException) -> str:
+    """Format an exception as `ValueError: its text`, or as its type alone if it has no text."""
+    try:
+        text = str(error)
+    except Exception:
+        text = ""
+    return f"{type(error).__name__}: {text}" if text else type(error).__name__
+
+
 def join_ids(numbers: Iterable[int]) -> str:
     """Format numbers as `1,2,3`, or `-` if there are none."""
     return ",".join(map(str, numbers)) or "-"

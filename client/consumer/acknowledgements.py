@@ -7,6 +7,7 @@ record have no ticket, so gaps block nothing.
 
 from collections import deque
 from collections.abc import Callable, Iterable
+from itertools import chain
 from types import TracebackType
 from typing import Any, Self
 
@@ -14,11 +15,29 @@ from client.consumer.record_reader import ConsumerRecord
 from cluster.ids import TopicPartition
 
 
-class Ticket:
-    __slots__ = ("has_failed", "is_acknowledged", "is_sought_back", "offset", "on_acknowledged", "replaced")
+class Ownership:
+    """The time for which a consumer owns a partition. All tickets of that time share it."""
 
-    def __init__(self, offset: int) -> None:
+    __slots__ = ("has_ended",)
+
+    def __init__(self) -> None:
+        self.has_ended = False
+
+
+class Ticket:
+    __slots__ = (
+        "has_failed",
+        "is_acknowledged",
+        "is_sought_back",
+        "offset",
+        "on_acknowledged",
+        "ownership",
+        "replaced",
+    )
+
+    def __init__(self, offset: int, ownership: Ownership) -> None:
         self.offset = offset
+        self.ownership = ownership
         self.is_acknowledged = False
         #: Whether the record's last `with` block has raised. Nothing then waits for it.
         self.has_failed = False
@@ -33,6 +52,10 @@ class TrackedRecord(ConsumerRecord[Any, Any]):
     """A record with a ticket. `_replace` keeps the ticket, and a pickled copy is a plain record."""
 
     _ticket: Ticket
+
+    @property
+    def is_revoked(self) -> bool:
+        return self._ticket.ownership.has_ended
 
     def accept(self) -> None:
         ticket = self._ticket
@@ -73,6 +96,7 @@ class _Window:
         self.ahead: deque[Ticket] = deque()
         #: Whether the position has jumped since the last read. If not, it passes only records that the log has lost.
         self.has_jumped = False
+        self.ownership = Ownership()
 
     def go_back(self, position: int) -> None:
         while self.read and self.read[-1].offset >= position:
@@ -129,8 +153,9 @@ class Acknowledgements:
         tracked: list[ConsumerRecord] = []
         for record in records:
             copy = tuple.__new__(TrackedRecord, record)
-            copy._ticket = ticket = Ticket(record.offset)
-            self._windows[record[:2]].add(ticket)
+            window = self._windows[record[:2]]
+            copy._ticket = ticket = Ticket(record.offset, window.ownership)
+            window.add(ticket)
             tracked.append(copy)
         return tracked
 
@@ -157,6 +182,14 @@ class Acknowledgements:
             self._on_skipped(partition, ticket.offset)
         return ticket
 
+    def peek_oldest_before(self, partition: TopicPartition, offset: int) -> int | None:
+        """Return the offset of the ticket that `oldest_before` would. It changes nothing, so any thread may call it."""
+        if (window := self._windows.get(partition)) is None:
+            return None
+        tickets = chain(window.read.copy(), window.ahead.copy() if window.has_jumped else ())
+        oldest = next((ticket.offset for ticket in tickets if not ticket.is_acknowledged), offset)
+        return oldest if oldest < offset else None
+
     def on_moved(self, partition: TopicPartition, position: int | None, *, may_skip: bool) -> None:
         """Note a new position, None if it is not known yet. `may_skip` says whether it can pass existing records."""
         if (window := self._windows.get(partition)) is not None:
@@ -173,4 +206,10 @@ class Acknowledgements:
 
     def forget_partitions(self, partitions: Iterable[TopicPartition]) -> None:
         for partition in partitions:
-            self._windows.pop(partition, None)
+            if (window := self._windows.pop(partition, None)) is not None:
+                window.ownership.has_ended = True
+
+    def on_closed(self) -> None:
+        """The tickets stay, because the program may still ask for `consumed()`."""
+        for window in self._windows.values():
+            window.ownership.has_ended = True

@@ -20,6 +20,7 @@ from client.group.membership import Identity
 from client.group.session import GroupSession
 from client.network.background import Job
 from client.network.client import Cluster
+from client.network.outage import Outage
 from client.network.retry import Deadline
 from client.offsets import OffsetAndMetadata
 from cluster.errors import ErrorCode, KafkaError
@@ -55,6 +56,11 @@ class Commits:
         self._jobs: deque[Job] = deque()
         self._automatic: Job | None = None
         self._next_automatic_ms = 0
+        #: When the last commit has succeeded.
+        self.committed_ms: int | None = None
+        self._outage = Outage()
+        #: The error with which automatic commits keep failing.
+        self.trouble: KafkaError | None = None
 
     def on_subscribed(self, session: GroupSession) -> None:
         self.session = session
@@ -84,6 +90,10 @@ class Commits:
                 session.committer, commit.offsets, deadline, session.on_commit_rejected, commit.topic_id
             )
         self._progress.on_committed(commit)
+        self._outage.end()
+        self.trouble = None
+        if commit.offsets():
+            self.committed_ms = self._clock.now_ms()
 
     def send_in_background(self, commit: PendingCommit, callback: CommitCallback | None) -> None:
         requested = commit.offsets()
@@ -119,6 +129,10 @@ class Commits:
                 deadline = self._request_deadline()
                 self._automatic = self._start(partial(self._send_or_log, self._begin_default(), deadline))
 
+    def time_to_automatic_ms(self) -> int:
+        """Return the time after which a poll starts the next automatic commit."""
+        return self._next_automatic_ms - self._clock.now_ms()
+
     async def wait(self, deadline: Deadline) -> None:
         """Wait for the commits in the background."""
         with suppress(TimeoutError):
@@ -146,9 +160,19 @@ class Commits:
         self._last.on_positions_committed()
         return self._progress.commit_returned()
 
+    async def _send_automatic(self, commit: PendingCommit, deadline: Deadline) -> None:
+        """Like `send`. A single refusal, as during a rebalance, is no trouble."""
+        self._outage.on_request(self._clock.now_ms())
+        try:
+            await self.send(commit, deadline)
+        except KafkaError as error:
+            self._outage.on_failure(error)
+            self.trouble = self._outage.trouble("commit", self._clock.now_ms())
+            raise
+
     async def _send_starts(self, starts: PendingCommit) -> None:
         try:
-            await self.send(starts, self._request_deadline())
+            await self._send_automatic(starts, self._request_deadline())
         except KafkaError as error:
             text = f"the group's starting position is not committed, and records may have to wait for that: {error}"
             self._cluster.problems.warn(("start", error.code), text)
@@ -158,7 +182,7 @@ class Commits:
 
     async def _send_or_log(self, commit: PendingCommit, deadline: Deadline) -> None:
         try:
-            await self.send(commit, deadline)
+            await self._send_automatic(commit, deadline)
         except KafkaError as error:
             self._log_failure(error)
 

@@ -1,5 +1,6 @@
 """Applies a consumer's deserializers to its records. No I/O."""
 
+from copy import copy
 from typing import Any, Literal
 
 from client.consumer.record_reader import ConsumerRecord
@@ -25,6 +26,11 @@ class RecordDecoder:
         self._advice = advice
         #: Whether records stay as they are.
         self.is_identity = key_deserializer is None and value_deserializer is None
+
+    def with_advice(self, advice: str) -> "RecordDecoder":
+        other = copy(self)
+        other._advice = advice
+        return other
 
     def decode(self, record: ConsumerRecord) -> ConsumerRecord[Any, Any]:
         """Raises DeserializationError."""

@@ -98,6 +98,11 @@ class FetchLoop:
         for partition, replica in self._fetcher.fetchable(now_ms):
             leader = metadata.leader(partition)
             if leader is None:
+                if partition.topic in metadata.topics:
+                    subject = f"{partition.topic}/{partition.partition}"
+                    exists = partition.partition in metadata.topics[partition.topic].partitions
+                    code = ErrorCode.LEADER_NOT_AVAILABLE if exists else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+                    self._fetcher.on_unreachable([partition], failure(code, subject))
                 self._cluster.request_refresh()
                 continue
             topic_id = metadata.topics[partition.topic].topic_id
@@ -110,7 +115,7 @@ class FetchLoop:
     def _fetch_from(self, node_id: int, partitions: dict[TopicPartition, tuple[Leader, Uuid]], now_ms: int) -> None:
         connection = self._cluster.ready_connection(node_id, Channel.FETCH)
         if connection is None:
-            self._start_connecting(node_id, now_ms)
+            self._start_connecting(node_id, partitions, now_ms)
             return
         fetch = self._fetcher.fetch(partitions)
         try:
@@ -159,16 +164,17 @@ class FetchLoop:
             if not self._cluster.metadata.apply_hint(each.partition, hint, endpoints):
                 self._cluster.request_refresh()
 
-    def _start_connecting(self, node_id: int, now_ms: int) -> None:
+    def _start_connecting(self, node_id: int, partitions: Collection[TopicPartition], now_ms: int) -> None:
         if node_id in self._connecting or now_ms < self._not_before_ms.get(node_id, 0):
             return
         self._connecting.add(node_id)
-        self._cluster.background.start(partial(self._connect, node_id), f"consumer to broker {node_id}")
+        self._cluster.background.start(partial(self._connect, node_id, partitions), f"consumer to broker {node_id}")
 
-    async def _connect(self, node_id: int) -> None:
+    async def _connect(self, node_id: int, partitions: Collection[TopicPartition]) -> None:
         try:
             await self._cluster.connection(node_id, Channel.FETCH)
-        except KafkaError:
+        except KafkaError as error:
+            self._fetcher.on_unreachable(partitions, error)
             # The leader may have changed. Refresh and retry without reporting an error to the application.
             self._cluster.request_refresh()
             delay_ms = self._cluster.backoff().next_ms()

@@ -16,6 +16,7 @@ from client.consumer.fetched import DecodingBudget, FetchedBatches
 from client.consumer.record_reader import DECODED_BYTES_MAX, ConsumerRecord
 from client.errors import ClientError, failure
 from client.network.metadata import Leader
+from client.network.outage import Outage
 from client.network.retry import STALE_METADATA, TRANSIENT_OR_UNKNOWN_TOPIC
 from client.offsets import BY_DURATION, EARLIEST, LATEST, READ_COMMITTED, OffsetAndMetadata
 from cluster.errors import ErrorCode, KafkaError
@@ -80,10 +81,23 @@ class StaleLeader:
     partition_data: PartitionData | None
 
 
+class FetchStatus(NamedTuple):
+    """A partition's state, for `Consumer.health`."""
+
+    position: int | None
+    end_offset: int | None
+    fetched_ms: int | None
+    is_paused: bool
+    #: The error that polls raise.
+    error: KafkaError | None
+    outage: Outage
+
+
 class _Partition:
     __slots__ = (
         "buffer",
         "error",
+        "fetched_ms",
         "generation",
         "high_watermark",
         "in_flight",
@@ -93,6 +107,7 @@ class _Partition:
         "last_stable_offset",
         "lowest_position",
         "needs_committed",
+        "outage",
         "paused",
         "position",
         "preferred_replica",
@@ -133,6 +148,10 @@ class _Partition:
         self.last_stable_offset = _NO_OFFSET
         self.preferred_replica: int | None = None
         self.preferred_until_ms = 0
+        #: The time of the last fetch response without an error.
+        self.fetched_ms: int | None = None
+        #: Lasts while the partition needs a lookup or a fetch, and gets no such response.
+        self.outage = Outage()
 
     def move(self, position: int | None, reset: int | None = None) -> None:
         """Change the position, and discard prefetched data and pending responses."""
@@ -176,6 +195,10 @@ class Fetcher:
         self._has_raised_denial = False
         #: A partition moves to the end when it returns records, so that partitions are served round-robin.
         self._partitions: dict[TopicPartition, _Partition] = {}
+        #: The same partitions, for other threads. It is replaced, and never changed.
+        self._published: dict[TopicPartition, _Partition] = {}
+        #: The latest `fetched_ms` of any partition, also of an earlier assignment.
+        self.fetched_ms: int | None = None
         #: Called with each position that auto.offset.reset has chosen.
         self.on_reset: Callable[[TopicPartition, int], None] = lambda _partition, _offset: None
 
@@ -201,6 +224,21 @@ class Fetcher:
                 else:
                     self._reset_position(partition, state, "the partition is newly assigned")
             self._partitions[partition] = state
+        self._published = self._partitions.copy()
+
+    def statuses(self) -> dict[TopicPartition, FetchStatus]:
+        """Any thread may call it."""
+        return {
+            partition: FetchStatus(
+                state.position, self._end_offset(state), state.fetched_ms, state.paused, state.error, state.outage
+            )
+            for partition, state in self._published.items()
+        }
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether there are partitions, and all of them are paused or have no room."""
+        return bool(self._partitions) and not any(state.is_active for state in self._partitions.values())
 
     def seek(self, partition: TopicPartition, offset: int) -> None:
         """Set the position of an assigned partition to `offset`, which must be at least 0."""
@@ -254,7 +292,9 @@ class Fetcher:
 
     def high_watermark(self, partition: TopicPartition) -> int | None:
         """Return the high watermark from the last response, or the last stable offset for read_committed."""
-        state = self._partitions[partition]
+        return self._end_offset(self._partitions[partition])
+
+    def _end_offset(self, state: _Partition) -> int | None:
         committed = self._settings.isolation_level == READ_COMMITTED
         offset = state.last_stable_offset if committed else state.high_watermark
         return None if offset == _NO_OFFSET else offset
@@ -295,6 +335,7 @@ class Fetcher:
             return
         state.resolving = False
         state.retry_at_ms = now_ms + self._settings.retry_backoff_ms
+        state.outage.on_failure(error)
         if not error.code.retriable and error.code is not ErrorCode.STALE_MEMBER_EPOCH:
             state.error = error
 
@@ -336,30 +377,39 @@ class Fetcher:
             return
         state.resolving = False
         state.retry_at_ms = now_ms + self._settings.retry_backoff_ms
+        state.outage.on_failure(error)
         if error.code not in TRANSIENT_OR_UNKNOWN_TOPIC and error.code is not ErrorCode.REQUEST_TIMED_OUT:
             state.error = error
 
     # Fetching.
 
     def fetchable(self, now_ms: int) -> list[tuple[TopicPartition, int | None]]:
-        """Return (partition, preferred replica or None for the leader) for each partition that can be fetched now."""
+        """Return (partition, preferred replica or None for the leader) for each partition that can be fetched now.
+
+        The `outage` of each partition that needs records, or a position, counts from this call on.
+        """
         # The application does not take the data of paused partitions, so that data must not keep the others waiting.
         buffered_bytes = sum(state.buffered_bytes for state in self._partitions.values() if state.is_active)
-        if buffered_bytes >= self._settings.fetch_max_bytes:
-            return []
+        has_room = buffered_bytes < self._settings.fetch_max_bytes
+        partition_bytes_max = max(1, self._settings.max_partition_fetch_bytes)
         fetchable = []
         for partition, state in self._partitions.items():
-            if (
-                state.position is not None
-                and state.error is None
-                and not state.in_flight
-                and state.is_active
-                and now_ms >= state.retry_at_ms
-                and state.buffered_bytes < max(1, self._settings.max_partition_fetch_bytes)
+            if not (
+                has_room and state.is_active and state.error is None and state.buffered_bytes < partition_bytes_max
             ):
+                state.outage.end()
+                continue
+            state.outage.on_request(now_ms)
+            if state.position is not None and not state.in_flight and now_ms >= state.retry_at_ms:
                 replica = state.preferred_replica if now_ms < state.preferred_until_ms else None
                 fetchable.append((partition, replica))
         return fetchable
+
+    def on_unreachable(self, partitions: Iterable[TopicPartition], error: KafkaError) -> None:
+        """Note why no fetch can be sent for these partitions."""
+        for partition in partitions:
+            if (state := self._partitions.get(partition)) is not None:
+                state.outage.on_failure(error)
 
     def reset_if_recreated(self, partition: TopicPartition, topic_id: Uuid) -> bool:
         """Reset a position that belongs to a deleted topic of the same name, and return whether it did."""
@@ -446,6 +496,7 @@ class Fetcher:
             if state is not None:
                 state.retry_at_ms = now_ms + self._settings.retry_backoff_ms
                 state.preferred_replica, state.preferred_until_ms = None, 0
+                state.outage.on_failure(error)
                 if error.code is ErrorCode.UNSUPPORTED_VERSION:
                     state.error = error
                 stale_leaders.append(StaleLeader(partition, None))
@@ -536,6 +587,8 @@ class Fetcher:
         subject = f"{partition.topic}/{partition.partition}"
         if partition_data.error_code != ErrorCode.NONE:
             return self._on_error(partition, state, failure(partition_data.error_code, subject), now_ms)
+        state.outage.end()
+        state.fetched_ms = self.fetched_ms = now_ms
         state.high_watermark = partition_data.high_watermark
         state.last_stable_offset = partition_data.last_stable_offset
         if partition_data.diverging_epoch is not None:
@@ -575,6 +628,7 @@ class Fetcher:
 
     def _on_error(self, partition: TopicPartition, state: _Partition, error: ClientError, now_ms: int) -> bool:
         state.retry_at_ms = now_ms + self._settings.retry_backoff_ms
+        state.outage.on_failure(error)
         from_follower = state.preferred_replica is not None and now_ms < state.preferred_until_ms
         state.preferred_replica, state.preferred_until_ms = None, 0
         if error.code is ErrorCode.OFFSET_OUT_OF_RANGE and from_follower:

@@ -18,7 +18,7 @@ from cluster.ids import TopicPartition
 
 class ReadyRecords:
     def __init__(self, decoder: RecordDecoder) -> None:
-        self._decoder = decoder
+        self.decoder = decoder
         #: Ordered within each partition, and not deserialized.
         self.records: deque[ConsumerRecord] = deque()
         #: What the last call has returned. The application may be working on these until it asks for more.
@@ -37,10 +37,10 @@ class ReadyRecords:
         except IndexError:
             self.in_hand = ()
             return None
-        if self._decoder.is_identity:
+        if self.decoder.is_identity:
             return record
         try:
-            return self._decoder.decode(record)
+            return self.decoder.decode(record)
         except BaseException:
             records.appendleft(record)
             self.in_hand = ()
@@ -52,11 +52,11 @@ class ReadyRecords:
         self.in_hand = taken
         with suppress(IndexError):
             taken.extend(islice(iter(self.records.popleft, None), records_max))
-        if self._decoder.is_identity:
+        if self.decoder.is_identity:
             return taken.copy()
         decoded: list[ConsumerRecord[Any, Any]] = []
         try:
-            decoded.extend(map(self._decoder.decode, taken))
+            decoded.extend(map(self.decoder.decode, taken))
         except BaseException as error:
             if not decoded or not isinstance(error, DeserializationError):
                 self.records.extendleft(reversed(taken))

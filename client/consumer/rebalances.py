@@ -15,6 +15,7 @@ from typing import Any, Final, assert_never
 from client.config import ConsumerConfig
 from client.consumer.commits import Commits
 from client.consumer.last_records import LastRecords
+from client.consumer.open_records import OpenRecords
 from client.consumer.progress import Progress
 from client.consumer.subscription import ListenerMethod, RebalanceListener, SubscriptionPattern, Topics, maybe_await
 from client.group.classic import ClassicMembership
@@ -41,6 +42,7 @@ class Rebalances:
         progress: Progress,
         last: LastRecords,
         commits: Commits,
+        open_records: OpenRecords,
         *,
         wake_poll: Callable[[], None],
         wake_fetches: Callable[[], None],
@@ -50,6 +52,7 @@ class Rebalances:
         self._progress = progress
         self._last = last
         self._commits = commits
+        self._open_records = open_records
         self._wake_poll = wake_poll
         self._wake_fetches = wake_fetches
         self.missing_topics = MissingTopics(cluster)
@@ -102,9 +105,11 @@ class Rebalances:
         self.missing_topics.watch(())
         if self.session is not None:
             await self._leave_group(self.session, deadline)
-        elif self._commits.is_automatic:
-            await self._wait_for_records(self._progress.assignment, deadline)
-            await self._commits.commit_automatically(deadline)
+        else:
+            if self._commits.is_automatic:
+                await self._wait_for_records(self._progress.assignment, deadline)
+                await self._commits.commit_automatically(deadline)
+            self._open_records.on_given_up(self._progress.assignment)
         await self._commits.wait(deadline)
 
     def set_assignment(self, partitions: Collection[TopicPartition]) -> None:
@@ -172,6 +177,7 @@ class Rebalances:
                     await self._commits.commit_automatically()
                     await self._call_revoked(partitions)
                 case Lost():
+                    self._progress.stop_work(partitions)
                     self._cluster.problems.warn(
                         "partitions lost",
                         f"the consumer has lost its membership of group {self._config.group_id}, and other members "
@@ -198,6 +204,7 @@ class Rebalances:
         await self._call_listener(self.listener.on_partitions_revoked, partitions)
         if finished() != before:
             await self._commits.commit_automatically(deadline)
+        self._open_records.on_given_up(frozenset(partitions))
 
     async def _call_listener(self, method: ListenerMethod, partitions: list[TopicPartition]) -> None:
         self.listening_task = asyncio.current_task()
@@ -230,6 +237,7 @@ class Rebalances:
 
     async def _wait_for_records(self, partitions: Collection[TopicPartition], deadline: Deadline | None = None) -> None:
         """Wait for the acknowledgements of records in flight. Leave half of the time until `deadline` for a commit."""
+        self._progress.stop_work(partitions)
         if self._progress.is_explicit:
             wait_ms = self._config.acknowledgement_wait_ms
             wait_ms = wait_ms if deadline is None else min(wait_ms, deadline.remaining_ms() // 2)

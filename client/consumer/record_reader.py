@@ -51,6 +51,15 @@ class ConsumerRecord(NamedTuple, Generic[KeyT, ValueT]):
     #: The epoch of the leader that appended the record, or -1 if unknown.
     leader_epoch: int
 
+    @property
+    def is_revoked(self) -> bool:
+        """Whether the consumer has given up the partition, or the topic was recreated, since the record was returned.
+
+        An acknowledgement then has no effect, so work that has not started can be dropped. Any thread may read it.
+        Without acknowledgement.mode=explicit or `run`, records are not tracked, and it is always False.
+        """
+        return False
+
     def accept(self) -> None:
         """Acknowledge exactly this record. It does not wait, and any thread may call it.
 

@@ -185,6 +185,10 @@ class Membership(ABC):
         """Record that `poll` has returned, which starts the max.poll.interval.ms timer."""
         self._poll_timer.on_poll_end(now_ms)
 
+    def is_poll_overdue(self, now_ms: int) -> bool:
+        """Whether max.poll.interval.ms has passed since the last poll."""
+        return self._poll_timer.is_overdue(now_ms)
+
     @abstractmethod
     def next_request(self, now_ms: int) -> GroupRequest | None:
         """Return the request to send now, if any. It counts as in flight until `on_response`."""

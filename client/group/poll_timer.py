@@ -23,8 +23,8 @@ class PollTimer:
         self._is_expired = False
 
     def on_poll_end(self, now_ms: int) -> None:
-        self._is_polling = False
         self._last_poll_ms = now_ms
+        self._is_polling = False
 
     def mark_expired(self) -> None:
         """Record that the member is leaving because the application stopped polling."""

@@ -8,15 +8,24 @@ import asyncio
 import re
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, Literal
 
-from client.errors import ClientError, as_network_error, disconnected, failure
+from client.errors import ClientError, as_network_error, disconnected, failure, timed_out
 from client.group.assignors import ASSIGNORS
 from client.group.coordinator import Coordinator
-from client.group.membership import COORDINATOR_LOST, Callback, GroupRequest, Identity, LeaderTask, Membership
+from client.group.membership import (
+    COORDINATOR_BUSY,
+    COORDINATOR_LOST,
+    Callback,
+    GroupRequest,
+    Identity,
+    LeaderTask,
+    Membership,
+)
 from client.network.background import Job
 from client.network.client import Channel, Cluster
 from client.network.missing_topics import MissingTopics
+from client.network.outage import Outage
 from client.network.retry import Deadline
 from cluster.errors import ErrorCode, KafkaError
 from cluster.former_names import add_former_names
@@ -58,11 +67,34 @@ class GroupSession:
         #: The job that follows the topics of a pattern.
         self._watcher: Job | None = None
         self._next_name_lookup_ms = 0
+        self._outage = Outage()
+        #: Whether the request in flight is one that the coordinator holds until the other members are ready.
+        self._is_waiting_for_members = False
+        #: `membership.is_stable` after the last event, for other threads.
+        self._is_stable = False
         cluster.subscribe(self._on_metadata)
 
     @property
     def background_error(self) -> Exception | None:
         return self._cluster.background.failure
+
+    def trouble(self, now_ms: int) -> KafkaError | None:
+        """Return what keeps this member out of its group, or from its coordinator. Any thread may call it."""
+        if self.membership.is_poll_overdue(now_ms):
+            reason = f"the program has not polled for max.poll.interval.ms ({self._rebalance_timeout_ms} ms)"
+            return timed_out(self.last_identity.group_id, reason, "look for work that hangs between two polls")
+        return self.membership.error or self._coordinator_trouble(now_ms)
+
+    def state(self, now_ms: int) -> Literal["joining", "stable", "unknown", "failed"]:
+        """See `ConsumerHealth.membership`. Any thread may call it."""
+        if self.membership.error is not None:
+            return "failed"
+        if self._coordinator_trouble(now_ms) is not None:
+            return "unknown"
+        return "stable" if self._is_stable and not self.membership.is_poll_overdue(now_ms) else "joining"
+
+    def _coordinator_trouble(self, now_ms: int) -> KafkaError | None:
+        return None if self._is_waiting_for_members else self._outage.trouble(self.last_identity.group_id, now_ms)
 
     # Calls from the application.
 
@@ -114,6 +146,7 @@ class GroupSession:
         self._notify()
 
     def wake(self) -> None:
+        self._is_stable = self.membership.is_stable
         self._wake.set()
 
     async def stop(self) -> None:
@@ -158,6 +191,7 @@ class GroupSession:
                 await self._compute_assignment(task)
             now_ms = self._clock.now_ms()
             request = membership.next_request(now_ms)
+            self._is_stable = membership.is_stable
             if membership.next_callback() is not None or membership.error is not None:
                 self._notify()
             if request is not None:
@@ -174,15 +208,18 @@ class GroupSession:
         any_request: Request[Any] = request
         config = self._cluster.config
         timeout_ms = config.request_timeout_ms
-        if isinstance(request, JoinGroupRequest | SyncGroupRequest):
+        if is_held := isinstance(request, JoinGroupRequest | SyncGroupRequest):
             timeout_ms = max(timeout_ms, self._rebalance_timeout_ms + _RESPONSE_MARGIN_MS)
         response: Response | KafkaError
+        self._outage.on_request(self._clock.now_ms())
         try:
             connection = await self._coordinator.connection(
                 self._cluster.deadline(config.request_timeout_ms), Channel.GROUP
             )
+            self._is_waiting_for_members = is_held
             response = await connection.call(any_request, timeout_ms=timeout_ms)
         except KafkaError as error:
+            self._outage.on_failure(error)
             response = error = as_network_error(error)
             # Treat a retriable failure of the coordinator lookup as "no coordinator yet".
             if error.code not in COORDINATOR_LOST and error.code.retriable:
@@ -191,6 +228,10 @@ class GroupSession:
             if not self._job.has_ended:
                 self.membership.on_response(disconnected("group", "the request was interrupted"), self._clock.now_ms())
             raise
+        else:
+            self._note_response(response)
+        finally:
+            self._is_waiting_for_members = False
         if self.membership.on_response(response, self._clock.now_ms()):
             self._coordinator.invalidate()
         if self.membership.identity.generation >= 0:
@@ -198,6 +239,12 @@ class GroupSession:
         self._track_topics()
         if self.membership.next_callback() is not None or self.membership.error is not None:
             self._notify()
+
+    def _note_response(self, response: Any) -> None:
+        if response.error_code in COORDINATOR_LOST | COORDINATOR_BUSY:
+            self._outage.on_failure(failure(response.error_code, self.last_identity.group_id))
+        else:
+            self._outage.end()
 
     async def _compute_assignment(self, task: LeaderTask) -> None:
         """Compute the group's assignment as the leader, from fresh metadata of all members' topics."""

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 from client.errors import failure
 from client.network.client import Cluster
-from cluster.errors import ErrorCode
+from cluster.errors import ErrorCode, KafkaError
 
 
 class MissingTopics:
@@ -15,12 +15,20 @@ class MissingTopics:
         self._wanted: frozenset[str] = frozenset()
         #: The topics that a broker had reported as missing at the previous check.
         self._reported_missing: set[str] = set()
+        #: The errors of those that two checks in a row have missed. It is replaced, and never changed.
+        self._errors: dict[str, KafkaError] = {}
         self._is_scheduled = False
         cluster.subscribe(self._on_metadata)
 
     def watch(self, topics: Iterable[str]) -> None:
         """Replace the topics. The owner must track them in the cluster, and watch none once it is closed."""
         self._wanted = frozenset(topics)
+
+    @property
+    def trouble(self) -> KafkaError | None:
+        """The error of a topic that is still missing. Any thread may read it."""
+        found = self._cluster.metadata.topics
+        return next((error for name, error in self._errors.items() if name in self._wanted and name not in found), None)
 
     def _missing(self) -> set[str]:
         return set(self._wanted - self._cluster.metadata.topics.keys())
@@ -33,8 +41,12 @@ class MissingTopics:
     def _recheck(self) -> None:
         self._is_scheduled = False
         missing = self._missing()
-        for topic in sorted(missing & self._reported_missing):
-            error = failure(self._cluster.metadata.errors.get(topic, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION), topic)
+        codes = self._cluster.metadata.errors
+        self._errors = {
+            topic: failure(codes.get(topic, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION), topic)
+            for topic in sorted(missing & self._reported_missing)
+        }
+        for topic, error in self._errors.items():
             self._cluster.problems.warn(("topic", topic), f"the consumer is waiting for a topic: {error}")
         # Without an error from a broker, it is unknown whether the topic exists.
         self._reported_missing = missing & self._cluster.metadata.errors.keys()

@@ -15,12 +15,21 @@ IS_ALL = os.environ.get(LEVEL_VARIABLE) == ALL
 SEEDS = [*range(400 if IS_ALL else 40), 7992, 8974]
 
 
+#: The seeds that call `Consumer.run`, beyond those above.
+RUNNER_SEEDS = [seed for seed in range(400, 2000 if IS_ALL else 1040) if name_of(seed) == "runners"]
+
+
 def each_of(faults):
     return [pytest.param(name, fault, id=fault.name) for name in faults for fault in faults[name]]
 
 
 @pytest.mark.parametrize("seed", SEEDS, ids=lambda seed: f"{name_of(seed)}-{seed}")
 def test_an_application_keeps_its_model(seed):
+    run_seed(seed)
+
+
+@pytest.mark.parametrize("seed", RUNNER_SEEDS)
+def test_run_keeps_the_order_of_keys_and_loses_no_record(seed):
     run_seed(seed)
 
 

@@ -1,4 +1,4 @@
-"""Reads the headers with which share groups, Spring, Kafka Connect and Kafka Streams mark a dead letter. No I/O."""
+"""Reads the headers of dead letters from share groups, `Consumer.run`, Spring, Connect and Streams. No I/O."""
 
 import re
 from collections.abc import Mapping
@@ -29,6 +29,8 @@ class _Convention(NamedTuple):
 
 
 _SHARE_GROUP: Final = _Convention("__dlq.errors.", "", (("exception", "message"),))
+#: `Consumer.run` writes the same headers, with this one in place of `group`.
+_CONSUMER_GROUP: Final = "__dlq.errors.consumer.group"
 _SPRING_ERROR: Final = (
     ("exception-cause-fqcn", "exception-fqcn", "key-exception-fqcn"),
     ("exception-message", "key-exception-message"),
@@ -103,7 +105,8 @@ def dead_letter_of(record: ConsumerRecord) -> DeadLetter | None:
         shown = b": ".join(_LISTENER.sub(b"", part) for part in parts)
         error = shown[:_ERROR_CHARS_MAX].decode(errors="replace").partition("\n")[0].strip()
         origin = TopicPartition(topic[:_TOPIC_CHARS_MAX].decode(errors="replace"), partition)
-        group, log = _share_group(headers) if convention is _SHARE_GROUP else (None, None)
+        is_share_group = convention is _SHARE_GROUP and _CONSUMER_GROUP not in headers
+        group, log = _share_group(headers) if is_share_group else (None, None)
         return DeadLetter(origin, offset, error, group, convention.added or (prefix,), b": ".join(parts), log)
     return None
 

@@ -1,4 +1,4 @@
-"""Faults that the client once had. Each can be planted again, and an application must then fail."""
+"""Bugs that the client once had, or could have. Each can be planted again, and an application must then fail."""
 
 import inspect
 import textwrap
@@ -15,6 +15,9 @@ from client.consumer.pending_commits import PendingCommits
 from client.consumer.progress import Progress
 from client.consumer.ready_records import ReadyRecords
 from client.consumer.rebalances import Rebalances
+from client.consumer.run import worker as runner
+from client.consumer.run.dead_letters import DeadLetters
+from client.consumer.run.scheduler import Scheduler
 from client.consumer.workers import Worker, raised
 from client.group.reconciled import ConsumerProtocolMembership
 from client.group.session import GroupSession
@@ -85,6 +88,21 @@ FAULTS = {
         Fault("the window has no limit", Acknowledgements.room, "limit - len(window.read)", "500"),
         Fault("no start is committed", Progress.commit_starts, "not self._new_starts", "True"),
         Fault("a seek forward drops tickets", Acknowledgements.on_moved, "= may_skip", "= False"),
+    ],
+    "runners": [
+        Fault("a key runs twice at once", Scheduler.add, "if lane not in lanes", "if True"),
+        Fault(
+            "a retry frees its key",
+            Scheduler.on_failed,
+            "del self.running[job]",
+            "del self.running[job]; job.lane = self._advance(job.lane)",
+        ),
+        Fault("a revocation keeps queued records", Scheduler.revoke, "self._drop(revoked)", "pass"),
+        Fault("a failure lets the key continue", runner.Worker._fail, "self._scheduler.stop()", "pass"),
+        Fault("a dropped record is acknowledged", runner.Worker._finish, "is_done and ", ""),
+        Fault("a dead letter is not awaited", DeadLetters.write, "send_and_wait", "send"),
+        Fault("handlers start after a stop", runner.Worker._may_start, "not self._consumer.is_stopped", "True"),
+        Fault("a second run skips dropped records", Consumer._run, "self.rewind()", "pass"),
     ],
     "lone_reader": [
         Fault("a poll keeps the loop", Consumer._fill_for, "await self._cluster.background.let_run()", "pass"),

@@ -8,12 +8,13 @@ from tests.sim.applications.lone_reader import lone_reader
 from tests.sim.applications.outage import outage
 from tests.sim.applications.queue_workers import queue_workers
 from tests.sim.applications.readers import readers
+from tests.sim.applications.runners import runners
 from tests.sim.applications.site import Site
 from tests.sim.applications.writer import writer
 
 _ROUND = [writer, readers, lone_reader, developer, acknowledgers, readers, copiers, queue_workers, jobs]
 #: The gate runs the first ten seeds.
-_TURNS = [*_ROUND, outage, *_ROUND, writer, acknowledgers, *_ROUND, writer, acknowledgers]
+_TURNS = [*_ROUND, outage, *_ROUND, runners, acknowledgers, *_ROUND, runners, acknowledgers]
 
 
 def name_of(seed):

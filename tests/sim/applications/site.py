@@ -154,7 +154,7 @@ class Site:
         world.machines[number] = replace(world._machine(number), node=1)
         world.start()
 
-    def client(self, kind, *, creates_topics=False, **settings):
+    def client(self, kind, *, creates_topics=False, arguments=(), **settings):
         settings = {"bootstrap.servers": self.bootstrap} | {
             name.replace("_", "."): each for name, each in settings.items()
         }
@@ -162,6 +162,7 @@ class Site:
         return kind(
             settings,
             cluster=Cluster(_CONFIGS[kind](settings), auto_create=creates_topics, clock=SimClock(self.loop), rng=rng),
+            **dict(arguments),
         )
 
     async def create(self, name, count, **options):

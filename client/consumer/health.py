@@ -1,0 +1,120 @@
+"""A consumer's report of its health. Any thread may ask for it, so this module only reads, and does no I/O.
+
+The event loop may change the consumer meanwhile. Each collection is therefore copied in one operation, or is one that
+the loop replaces and never changes.
+"""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Literal
+
+from client.config import ConsumerConfig
+from client.consumer.commits import Commits
+from client.consumer.fetcher import Fetcher, FetchStatus
+from client.consumer.open_records import OpenRecords
+from client.consumer.progress import Progress
+from client.consumer.ready_records import ReadyRecords
+from client.network.missing_topics import MissingTopics
+from cluster.errors import KafkaError
+from cluster.ids import TopicPartition
+from cluster.seams import Clock
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PartitionHealth:
+    """`lag` counts the offsets from the oldest open record, or else from the position, to the end at the last fetch.
+
+    It is None while either is unknown. A partition that is paused, or has enough records buffered, is not fetched.
+    `oldest_open_offset` is the first record that was returned and is not acknowledged, with explicit acknowledgement
+    or `run`. Commits have stopped at that record for `oldest_open_age_ms`.
+    """
+
+    lag: int | None
+    fetch_age_ms: int | None
+    is_paused: bool
+    oldest_open_offset: int | None
+    oldest_open_age_ms: int | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ConsumerHealth:
+    """`trouble` is `Consumer.trouble`. An age is the time since the last success, or None if there has been none.
+
+    `membership` is "none" without a subscription, "joining" during a rebalance or after a lost membership, "stable"
+    with a final assignment, "unknown" while the coordinator does not respond, and "failed" after a fatal error.
+    """
+
+    trouble: KafkaError | None
+    membership: Literal["none", "joining", "stable", "unknown", "failed"]
+    fetch_age_ms: int | None
+    commit_age_ms: int | None
+    partitions: Mapping[TopicPartition, PartitionHealth]
+
+
+#: The health of a consumer that is closed.
+CLOSED = ConsumerHealth(trouble=None, membership="none", fetch_age_ms=None, commit_age_ms=None, partitions={})
+
+
+@dataclass(frozen=True, slots=True)
+class HealthReporter:
+    clock: Clock
+    config: ConsumerConfig
+    fetcher: Fetcher
+    ready: ReadyRecords
+    progress: Progress
+    commits: Commits
+    open_records: OpenRecords
+    missing_topics: MissingTopics
+
+    def report(self, run_trouble: KafkaError | None) -> ConsumerHealth:
+        statuses, next_offsets = self.fetcher.statuses(), self.ready.next_offsets()
+        now_ms, session = self.clock.now_ms(), self.commits.session
+        partitions = {
+            partition: self._partition(partition, status, next_offsets.get(partition, status.position), now_ms)
+            for partition, status in statuses.items()
+        }
+        return ConsumerHealth(
+            trouble=run_trouble or next(filter(None, self._troubles(statuses, partitions, now_ms)), None),
+            membership="none" if session is None else session.state(now_ms),
+            fetch_age_ms=_age_ms(self.fetcher.fetched_ms, now_ms),
+            commit_age_ms=_age_ms(self.commits.committed_ms, now_ms),
+            partitions=partitions,
+        )
+
+    def _partition(
+        self, partition: TopicPartition, status: FetchStatus, position: int | None, now_ms: int
+    ) -> PartitionHealth:
+        oldest = None if position is None else self.progress.peek_oldest_open(partition, position)
+        first = position if oldest is None else oldest
+        return PartitionHealth(
+            lag=None if first is None or status.end_offset is None else max(0, status.end_offset - first),
+            fetch_age_ms=_age_ms(status.fetched_ms, now_ms),
+            is_paused=status.is_paused,
+            oldest_open_offset=oldest,
+            oldest_open_age_ms=None if oldest is None else self.open_records.stopped_ms(partition, oldest),
+        )
+
+    def _troubles(
+        self,
+        statuses: Mapping[TopicPartition, FetchStatus],
+        partitions: Mapping[TopicPartition, PartitionHealth],
+        now_ms: int,
+    ) -> Iterator[KafkaError | None]:
+        """Yield causes before their effects."""
+        if (session := self.commits.session) is not None:
+            yield session.trouble(now_ms)
+        yield self.missing_topics.trouble
+        # A partition may first wait for the end of a fetch that does not include it.
+        expected_ms = 2 * self.config.fetch_max_wait_ms
+        for partition, status in statuses.items():
+            if not status.is_paused:
+                subject = f"{partition.topic}/{partition.partition}"
+                yield status.error or status.outage.trouble(subject, now_ms, expected_ms)
+        yield self.commits.trouble
+        for partition, health in partitions.items():
+            if health.oldest_open_offset is not None:
+                yield self.open_records.trouble(partition, health.oldest_open_offset)
+
+
+def _age_ms(time_ms: int | None, now_ms: int) -> int | None:
+    return None if time_ms is None else max(0, now_ms - time_ms)

@@ -1,0 +1,301 @@
+"""Runs a handler for each record of a consumer: polls, starts the jobs that `Scheduler` chooses, and acknowledges.
+
+The polling task never waits for a handler. Each handler runs in a slot, which is a task that takes jobs until none is
+ready. The consumer asks the worker, as its `RecordHolder`, before it returns records and gives up partitions.
+"""
+
+import asyncio
+import sys
+from collections.abc import Awaitable, Collection
+from typing import TYPE_CHECKING, Any, Final, Protocol
+
+from client.config import ConsumerConfig
+from client.consumer.record_reader import ConsumerRecord
+from client.consumer.run.handlers import Handler, UnusableHandler
+from client.consumer.run.options import RunOptions
+from client.consumer.run.scheduler import AfterFailure, Job, Scheduler
+from client.errors import ClientError, timed_out
+from client.network.client import Cluster
+from client.network.problem_log import log
+from client.wording import count, describe_exception
+from cluster.errors import ErrorCode, KafkaError
+from cluster.ids import TopicPartition
+from cluster.seams import Timer
+
+if TYPE_CHECKING:
+    from client.consumer.run.dead_letters import DeadLetters
+
+_POLL_MS: Final = 1000
+#: Handlers that never wait may keep the event loop for so long. Heartbeats and fetches then get these iterations.
+_TURN_MS: Final = 100
+_ITERATIONS_PER_TURN: Final = 10
+#: How long a stop waits for the handlers that it has cancelled.
+_CANCELLED_MS: Final = 1000
+
+
+class Polled(Protocol):
+    """The methods of `Consumer` that a worker calls."""
+
+    @property
+    def is_stopped(self) -> bool: ...
+    @property
+    def assignment(self) -> frozenset[TopicPartition]: ...
+    def poll(self, timeout_ms: int) -> Awaitable[list[ConsumerRecord[Any, Any]]]: ...
+    def wakeup(self) -> None: ...
+
+
+class Worker:
+    """Serves one call of `run`. The consumer must return its records with tickets, and not deserialized."""
+
+    def __init__(
+        self, consumer: Polled, cluster: Cluster, config: ConsumerConfig, handler: Handler, options: RunOptions
+    ) -> None:
+        self._consumer = consumer
+        self._cluster = cluster
+        self._clock = cluster.clock
+        self._config = config
+        self._handler = handler
+        self._options = options
+        self._scheduler = Scheduler(options)
+        self._dead_letters: DeadLetters | None = None
+        self._loop = asyncio.get_running_loop()
+        #: An ordered set, which keeps the simulation deterministic.
+        self._slots: dict[asyncio.Task[None], None] = {}
+        self._retry_timer: Timer | None = None
+        #: From this time on, no job starts until the loop has had its turn.
+        self._turn_due_ms = self._clock.now_ms() + _TURN_MS
+        self._is_turn_scheduled = False
+        #: The only task that may poll.
+        self.task = asyncio.current_task()
+        #: What `run` raises.
+        self.failure: BaseException | None = None
+        #: Whether the wait for the handlers is over. The outcome of a handler then counts for nothing.
+        self.has_ended = False
+
+    async def run(self) -> None:
+        """Work until the consumer is stopped, this call is cancelled, or there is a `failure`."""
+        try:
+            if (topic := self._options.dead_letter_topic) is not None:
+                # Imported late because it loads the producer.
+                from client.consumer.run.dead_letters import DeadLetters
+
+                self._dead_letters = DeadLetters(self._cluster, self._config, topic)
+                await self._dead_letters.check_topic()
+            while not self._consumer.is_stopped and self.failure is None:
+                self._on_polled(await self._consumer.poll(_POLL_MS))
+        except Exception as error:
+            self._fail(error)
+        finally:
+            await self._end()
+
+    @property
+    def trouble(self) -> KafkaError | None:
+        """Any thread may read it."""
+        if isinstance(self.failure, KafkaError):
+            return self.failure
+        if self.failure is not None:
+            return ClientError(ErrorCode.INVALID_RECORD, f"run() has failed: {describe_exception(self.failure)}")
+        return next((error for _, error in self._overdue_jobs()), None)
+
+    def check_handlers_ended(self) -> None:
+        """Raise RuntimeError if another run could overtake a handler of this one."""
+        for job in self._scheduler.running:
+            raise RuntimeError(f"a handler of the last run() is still running, for {_place(job)}: wait for its end")
+
+    # The methods of `RecordHolder`.
+
+    def room(self, partition: TopicPartition) -> int:
+        return sys.maxsize if self._scheduler.has_room(partition) else 0
+
+    def on_revoked(self, partitions: Collection[TopicPartition]) -> None:
+        self._scheduler.revoke(partitions)
+        self._loop.call_soon(self._on_jobs_dropped)
+
+    def has_records_in_flight(self, partitions: Collection[TopicPartition]) -> bool:
+        return not self.has_ended and any(job.partition in partitions for job in self._scheduler.running)
+
+    def on_given_up(self, partitions: Collection[TopicPartition]) -> None:
+        for job in () if self.has_ended else self._scheduler.running:
+            if job.partition in partitions:
+                self._cluster.problems.warn(
+                    ("running", job.partition),
+                    f"the handler is still running for {_place(job)}, whose partition this consumer has given up, so "
+                    "the record will be read again -> if handlers need more time, raise acknowledgement.wait.ms",
+                )
+
+    # Jobs.
+
+    def _on_polled(self, records: list[ConsumerRecord]) -> None:
+        assignment = self._consumer.assignment
+        self._scheduler.partition_count = max(1, len(assignment))
+        if (letters := self._dead_letters) is not None and any(each.topic == letters.topic for each in assignment):
+            raise ValueError(f"dead_letter_topic is {letters.topic}, which this consumer reads: choose another topic")
+        self._scheduler.add(records)
+        self._start_slots()
+        for job, error in self._overdue_jobs():
+            self._cluster.problems.warn(("overdue", job.number), str(error))
+
+    def _on_jobs_dropped(self) -> None:
+        self._start_slots()
+        self._wake_if_room()
+
+    def _start_slots(self) -> None:
+        if self._scheduler.ready_count and self._may_start(self._clock.now_ms()):
+            for _ in range(min(self._scheduler.ready_count, self._options.concurrency - len(self._slots))):
+                slot = self._loop.create_task(self._take_jobs(), name="consumer handler")
+                self._slots[slot] = None
+                slot.add_done_callback(self._on_slot_done)
+
+    def _on_slot_done(self, slot: "asyncio.Task[None]") -> None:
+        del self._slots[slot]
+        if not slot.cancelled() and (error := slot.exception()) is not None:
+            self._fail(error)
+        self._start_slots()
+
+    def _may_start(self, now_ms: int) -> bool:
+        if now_ms < self._turn_due_ms:
+            return not self._consumer.is_stopped
+        if not self._is_turn_scheduled:
+            self._is_turn_scheduled = True
+            self._loop.call_soon(self._count_down_turn, _ITERATIONS_PER_TURN)
+        return False
+
+    def _count_down_turn(self, iterations: int) -> None:
+        if iterations:
+            self._loop.call_soon(self._count_down_turn, iterations - 1)
+        else:
+            self._turn_due_ms, self._is_turn_scheduled = self._clock.now_ms() + _TURN_MS, False
+            self._start_slots()
+
+    async def _take_jobs(self) -> None:
+        scheduler, call, read_clock = self._scheduler, self._handler.call, self._clock.now_ms
+        while self._may_start(now_ms := read_clock()) and (job := scheduler.start_next(now_ms)) is not None:
+            try:
+                await call(job.record)
+            except GeneratorExit:
+                raise
+            except BaseException as error:
+                await self._on_failed(job, error)
+                # The task may be marked as cancelled, so the next job gets another.
+                return
+            self._finish(job, is_done=True)
+
+    def _finish(self, job: Job, *, is_done: bool) -> None:
+        if is_done and not self.has_ended:
+            job.record.accept()
+        self._scheduler.finish(job)
+        self._wake_if_room()
+
+    async def _on_failed(self, job: Job, error: BaseException) -> None:
+        if isinstance(error, asyncio.CancelledError):
+            cancellation, error = error, RuntimeError("the handler was cancelled")
+            error.__cause__ = cancellation
+        if self.has_ended:
+            self._finish(job, is_done=False)
+        elif isinstance(error, UnusableHandler) or not isinstance(error, Exception):
+            self._fail(error)
+            self._finish(job, is_done=False)
+        else:
+            outcome = self._scheduler.on_failed(job, self._clock.now_ms(), self._cluster.rng.random())
+            if outcome is AfterFailure.GIVE_UP:
+                await self._give_up(job, error)
+            else:
+                effect = "will be retried" if outcome is AfterFailure.RETRY else "will be read again"
+                self._warn_of_failure(job, error, effect)
+                self._schedule_retry()
+                self._wake_if_room()
+
+    async def _give_up(self, job: Job, error: Exception) -> None:
+        is_written = False
+        attempts = count(job.attempts, "attempt")
+        error.add_note(f"run() has given up {_place(job)} after {attempts}, and has not committed that record")
+        try:
+            if self._dead_letters is None:
+                error.add_note("-> fix the handler, or pass dead_letter_topic to continue after such records")
+                self._fail(error)
+            else:
+                await self._dead_letters.write(job.record, error, job.attempts)
+                is_written = True
+                self._warn_of_failure(job, error, f"is now in the dead-letter topic {self._dead_letters.topic}")
+        except (Exception, asyncio.CancelledError) as write_error:
+            error.add_note(f"its dead letter could not be written: {describe_exception(write_error)}")
+            if not job.is_revoked and not self.has_ended:
+                self._fail(error)
+        finally:
+            self._finish(job, is_done=is_written)
+
+    def _schedule_retry(self) -> None:
+        if self._retry_timer is not None:
+            self._retry_timer.cancel()
+        if (due_ms := self._scheduler.next_retry_ms) is not None:
+            self._retry_timer = self._clock.call_later_ms(max(0, due_ms - self._clock.now_ms()), self._on_retry_due)
+
+    def _on_retry_due(self) -> None:
+        self._scheduler.on_time(self._clock.now_ms())
+        self._schedule_retry()
+        self._start_slots()
+
+    def _wake_if_room(self) -> None:
+        if self._scheduler.has_new_room:
+            self._scheduler.has_new_room = False
+            self._consumer.wakeup()
+
+    # The end.
+
+    def _fail(self, error: BaseException) -> None:
+        """End the run. Only its first failure is raised."""
+        if self.failure is None:
+            self.failure = error
+            self._scheduler.stop()
+            self._consumer.wakeup()
+
+    async def _end(self) -> None:
+        """Drop the jobs that have not started, and wait for the others. A cancellation ends that wait."""
+        self._scheduler.stop()
+        self._schedule_retry()
+        config = self._config
+        try:
+            await self._wait_for_slots(min(config.acknowledgement_wait_ms, config.max_poll_interval_ms // 2))
+        finally:
+            self.has_ended = True
+            for job in self._scheduler.running:
+                log.warning(
+                    "run() is ending while the handler is still running for %s, so the record will be read again "
+                    "-> if handlers need more time, raise acknowledgement.wait.ms",
+                    _place(job),
+                )
+            try:
+                if self._handler.is_cancellable:
+                    for slot in self._slots:
+                        slot.cancel()
+                    await self._wait_for_slots(_CANCELLED_MS)
+            finally:
+                self._handler.close()
+                if self._dead_letters is not None:
+                    await self._dead_letters.close()
+
+    async def _wait_for_slots(self, timeout_ms: int) -> None:
+        if self._slots:
+            await asyncio.wait(self._slots, timeout=timeout_ms / 1000)
+
+    # Reports.
+
+    def _overdue_jobs(self) -> list[tuple[Job, KafkaError]]:
+        now_ms, overdue = self._clock.now_ms(), list[tuple[Job, KafkaError]]()
+        for job, started_ms in self._scheduler.running.copy().items():
+            if now_ms - started_ms < self._config.max_poll_interval_ms:
+                break
+            reason = f"the handler has been running for {(now_ms - started_ms) // 1000} s, and commits wait for it"
+            advice = "give the handler's calls a timeout, or raise max.poll.interval.ms if it needs that long"
+            overdue.append((job, timed_out(_place(job), reason, advice)))
+        return overdue
+
+    def _warn_of_failure(self, job: Job, error: Exception, effect: str) -> None:
+        self._cluster.problems.warn(
+            ("handler", type(error), effect),
+            f"attempt {job.attempts} has failed for {_place(job)}, which {effect}: {describe_exception(error)}",
+        )
+
+
+def _place(job: Job) -> str:
+    return f"{job.record.topic}/{job.record.partition} at offset {job.record.offset}"

@@ -1,0 +1,82 @@
+"""Runs the handler of a blocking consumer's `run` in threads.
+
+They are daemon threads, unlike those of `concurrent.futures`, so a handler that never ends lets the process exit.
+"""
+
+import asyncio
+import contextvars
+import inspect
+import queue
+import threading
+from collections.abc import Callable
+from typing import Any, Final
+
+from client.consumer.decoder import RecordDecoder
+from client.consumer.record_reader import ConsumerRecord
+from client.consumer.run.handlers import UnusableHandler
+from client.threads import Handoff
+
+NOT_BLOCKING: Final = (
+    "the handler is an async function or a generator, which a thread cannot run: "
+    "pass a plain function, or use blumfeld.Consumer for an async one"
+)
+
+#: What the handler has raised, or None.
+_Outcome = asyncio.Future[BaseException | None]
+
+
+class HandlerThreads:
+    """A `Handler` with one thread for each concurrent call. Create and call it on the consumer's loop."""
+
+    is_cancellable = False
+
+    def __init__(self, function: Callable[[ConsumerRecord[Any, Any]], object], decoder: RecordDecoder) -> None:
+        self._function = function
+        self._decoder = decoder
+        self._loop = asyncio.get_running_loop()
+        #: The context of the thread that has called `run`.
+        self._context = contextvars.copy_context()
+        #: None ends a thread.
+        self._calls: queue.Queue[tuple[ConsumerRecord, _Outcome] | None] = queue.Queue()
+        self._outcomes: Handoff[tuple[_Outcome, BaseException | None]] = Handoff(self._loop, self._on_outcome)
+        self._thread_count = 0
+        self._busy_count = 0
+
+    async def call(self, record: ConsumerRecord) -> None:
+        if self._busy_count == self._thread_count:
+            try:
+                threading.Thread(target=self._serve, name=f"blumfeld handler {self._thread_count}", daemon=True).start()
+            except RuntimeError as cause:
+                raise UnusableHandler(f"no thread for the handler can be started: {cause}; lower concurrency") from None
+            self._thread_count += 1
+        self._busy_count += 1
+        outcome: _Outcome = self._loop.create_future()
+        self._calls.put((record, outcome))
+        if (error := await outcome) is not None:
+            raise error
+
+    def close(self) -> None:
+        for _ in range(self._thread_count):
+            self._calls.put(None)
+
+    def _on_outcome(self, ended: tuple[_Outcome, BaseException | None]) -> None:
+        self._busy_count -= 1
+        if not ended[0].done():
+            ended[0].set_result(ended[1])
+
+    def _serve(self) -> None:
+        while (call := self._calls.get()) is not None:
+            self._outcomes.put((call[1], self._context.copy().run(self._handle, call[0])))
+
+    def _handle(self, record: ConsumerRecord) -> BaseException | None:
+        try:
+            result = self._function(record if self._decoder.is_identity else self._decoder.decode(record))
+        except BaseException as error:
+            return error
+        if result is None or not (
+            inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result)
+        ):
+            return None
+        if inspect.iscoroutine(result):
+            result.close()
+        return UnusableHandler(NOT_BLOCKING)

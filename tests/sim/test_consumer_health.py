@@ -1,0 +1,110 @@
+"""A consumer reports trouble while it cannot work, and only then."""
+
+import asyncio
+
+import pytest
+
+from client import Consumer, ErrorCode, Producer
+from tests.sim.applications.site import GROUP, Site
+
+
+async def ignore(_record):
+    pass
+
+
+async def stays_healthy(consumer, time_s):
+    for _ in range(time_s * 10):
+        assert consumer.trouble is None
+        await asyncio.sleep(0.1)
+
+
+def member(site, protocol="classic", **settings):
+    return site.client(Consumer, **site.draw(GROUP) | {"group_protocol": protocol} | settings)
+
+
+@pytest.mark.parametrize("failure", ["kill", "cut"])
+@pytest.mark.parametrize("protocol", ["classic", "consumer", "assign"])
+def test_an_idle_topic_is_healthy_and_a_lost_cluster_is_not(protocol, failure):
+    async def application(site):
+        site.start_cluster(1)
+        partitions, machine = await site.create("in", 2), site.world.machines[1]
+        async with site.client(Producer) as producer:
+            await producer.send("in", b"", partition=0)
+
+        async def work():
+            async with consumer:
+                consumer.assign(partitions) if protocol == "assign" else consumer.subscribe("in")
+                await consumer.run(ignore)
+
+        consumer = member(site, protocol.replace("assign", "classic"))
+        task = site.start(work())
+        await stays_healthy(consumer, 20)
+        health = consumer.health()
+        assert health.membership == ("none" if protocol == "assign" else "stable")
+        assert [each.lag for each in health.partitions.values()] == [0, 0]
+        assert health.fetch_age_ms < 1000
+        assert health.commit_age_ms < 6000
+        if failure == "kill":
+            machine.held_down.add("broker")
+            site.world.kill(machine, "broker")
+        else:
+            site.world.network.cut("application", machine.name)
+        await asyncio.sleep(8)
+        for _ in range(500):
+            health = consumer.health()
+            assert health.trouble.code.retriable
+            assert health.membership == ("none" if protocol == "assign" else "unknown")
+            assert health.fetch_age_ms > 7000
+            await asyncio.sleep(0.1)
+        machine.held_down.clear()
+        site.world.network.heal("application", machine.name)
+        site.world.start()
+        await site.until(lambda: consumer.trouble is None, "the trouble does not end")
+        consumer.stop()
+        await task
+
+    Site(1).run(application)
+
+
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_pauses_and_slow_rebalances_are_healthy_but_a_program_that_stops_polling_is_not(protocol):
+    async def application(site):
+        site.start_cluster(1)
+        await site.create("in", 2)
+        async with member(site, protocol, max_poll_interval_ms=20_000) as slow, member(site, protocol) as consumer:
+            slow.subscribe("in")
+            while not slow.assignment:
+                await slow.poll(100)
+            consumer.subscribe("in")
+            task = asyncio.create_task(consumer.run(ignore))
+            await stays_healthy(consumer, 25)
+            assert "has not polled" in str(slow.trouble)
+            assert slow.health().membership == "joining"
+            consumer.pause(*consumer.assignment)
+            await stays_healthy(consumer, 10)
+            assert [each.is_paused for each in consumer.health().partitions.values()] == [True, True]
+            consumer.resume(*consumer.assignment)
+            await stays_healthy(consumer, 3)
+            consumer.stop()
+            await task
+
+    Site(1).run(application)
+
+
+def test_a_missing_topic_and_a_partition_without_a_leader_are_trouble():
+    async def application(site):
+        site.start_cluster(3)
+        async with site.client(Consumer) as consumer:
+            consumer.assign([("single", 0)])
+            await consumer.poll(4000)
+            assert consumer.trouble.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+            await site.create("single", 1, replication_factor=1)
+            await consumer.poll(3000)
+            assert consumer.trouble is None
+            machine = site.world.machines[(await consumer.partitions_for("single")).partitions[0].leader_id]
+            machine.held_down.add("broker")
+            site.world.kill(machine, "broker")
+            await consumer.poll(15_000)
+            assert consumer.trouble.code is ErrorCode.LEADER_NOT_AVAILABLE
+
+    Site(1).run(application)

@@ -1,0 +1,351 @@
+"""`Consumer.run` on asyncio. tests/sim/applications/runners.py combines its failures."""
+
+import asyncio
+import signal
+import time
+
+import pytest
+
+from client import ConfigError, Consumer, DeserializationError, ErrorCode, KafkaError
+from cluster.records.record import NewRecord, build_batch
+from cluster.wire.messages import produce
+from cluster.wire.messages.groups import HEARTBEAT
+from tests.unit.client.consumer.test_group_consumer import A, B, run, settings
+from tests.unit.client.consumer.test_last_records import committed
+from tools.replay.dead_letters import dead_letter_of
+
+
+def assigned(fake, *partitions, **more):
+    consumer = Consumer(settings(fake), **more)
+    consumer.assign(partitions or [A])
+    return consumer
+
+
+def add(fake, keys, value=b"v", partition=0):
+    fake.topics["orders"].logs[partition].append(build_batch([NewRecord(key, value, 1000) for key in keys]))
+
+
+async def until(condition):
+    while not condition():  # noqa: ASYNC110
+        await asyncio.sleep(0.002)
+
+
+async def ignore(_record):
+    pass
+
+
+def test_a_slow_key_delays_no_other_key_and_stops_the_commit(caplog):
+    async def scenario(fake):
+        async def handle(record):
+            if record.offset == 1:
+                await release.wait()
+            handled.append(record.offset)
+
+        add(fake, [b"%d" % number for number in range(20)])
+        handled, release = [], asyncio.Event()
+        async with assigned(fake, acknowledgement_window_records=10) as consumer:
+            task = asyncio.create_task(consumer.run(handle, concurrency=2))
+            await until(lambda: len(handled) == 9)
+            await consumer.commit()
+            assert (handled, committed(fake)) == ([0, *range(3, 11)], 1)
+            release.set()
+            await until(lambda: len(handled) == 23)
+            consumer.stop()
+            await task
+            assert committed(fake) == 23
+
+    run(scenario)
+    assert not caplog.messages
+
+
+def test_a_record_that_keeps_failing_ends_the_run_and_is_the_first_of_the_next():
+    async def scenario(fake):
+        async def handle(record):
+            attempts.append(record.offset)
+            if record.offset == 1 and len(attempts) <= 4:
+                raise LookupError("no such customer")
+            if record.offset == 2:
+                consumer.stop()
+
+        attempts = []
+        async with assigned(fake) as consumer:
+            with pytest.raises(LookupError) as raised:
+                await consumer.run(handle, retries=2, backoff_ms=1)
+            assert "orders/0 at offset 1 after 3 attempts" in raised.value.__notes__[0]
+            assert (attempts, committed(fake)) == ([0, 1, 1, 1], 1)
+            assert "no such customer" in str(consumer.trouble)
+            await consumer.run(handle)
+            assert (attempts[4:], committed(fake), consumer.trouble) == ([1, 2], 3, None)
+
+    run(scenario)
+
+
+def test_dead_letters_have_the_bytes_of_their_records_and_the_headers_that_replay_reads():
+    async def scenario(fake):
+        async def handle(record):
+            if record.value == 7:
+                raise ValueError("unlucky")
+            consumer.stop()
+
+        fake.add_topic("dead")
+        own = (("trace", b"1"),)
+        fake.topics["orders"].logs[0].append(build_batch([NewRecord(b"k", b"7", 1, own), NewRecord(b"k", b"8", 1)]))
+        async with assigned(fake, value_deserializer=int, key_deserializer=list) as consumer:
+            await consumer.run(handle, retries=0, dead_letter_topic="dead")
+        assert committed(fake) == 5
+        async with assigned(fake, ("dead", 0)) as reader:
+            records = [await anext(reader) for _ in range(4)]
+        letters = list(map(dead_letter_of, records))
+        assert [(each.key, each.value) for each in records] == [(b"k", each) for each in (b"a", b"b", b"c", b"7")]
+        assert [(each.origin, each.offset, each.share_group) for each in letters] == [(A, at, None) for at in range(4)]
+        assert letters[0].error.startswith("DeserializationError")
+        assert (letters[3].error, letters[3].own_headers(records[3])) == ("ValueError: unlucky", own)
+
+    run(scenario)
+
+
+def test_a_record_whose_dead_letter_is_refused_is_not_committed():
+    async def scenario(fake):
+        fake.add_topic("dead")
+        add(fake, [b"k"])
+        async with assigned(fake) as consumer:
+
+            async def handle(record):
+                if record.offset == 3:
+                    refuse_next_write(fake, "dead")
+                    raise ValueError
+
+            with pytest.raises(ValueError, match=r"dead letter could not be written.*TOPIC_AUTHORIZATION_FAILED"):
+                await consumer.run(handle, retries=0, dead_letter_topic="dead")
+        assert committed(fake) == 3
+
+    run(scenario)
+
+
+def refuse_next_write(fake, topic):
+    refusal = produce.PartitionProduceResponse(index=0, error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+    result = produce.TopicProduceResponse(
+        name=topic, topic_id=fake.topics[topic].topic_id, partition_responses=[refusal]
+    )
+    fake.script(produce.PRODUCE, lambda *_: produce.ProduceResponse(responses=[result]))
+
+
+def test_without_a_dead_letter_topic_an_invalid_record_ends_the_run():
+    async def scenario(fake):
+        async with assigned(fake, value_deserializer=int) as consumer:
+            with pytest.raises(DeserializationError) as raised:
+                await consumer.run(ignore, retries=0)
+            assert (raised.value.record.value, committed(fake)) == (b"a", 0)
+            assert "skip" not in str(raised.value)
+
+    run(scenario)
+
+
+def test_a_returning_partition_waits_for_the_earlier_handler_of_a_key_and_queues_nothing_twice():
+    async def scenario(fake):
+        async def handle(record):
+            started.append(record)
+            if len(started) == 1:
+                await release.wait()
+
+        started, release = [], asyncio.Event()
+        async with assigned(fake) as consumer:
+            task = asyncio.create_task(consumer.run(handle))
+            await until(lambda: started)
+            for _ in range(3):
+                consumer.assign([]), consumer.assign([A])
+                await until(lambda: consumer.lag(A) == 0)
+            assert [each.is_revoked for each in started] == [True]
+            release.set()
+            await until(lambda: len(started) == 4)
+            consumer.stop()
+            await task
+        assert ([each.offset for each in started], committed(fake)) == ([0, 0, 1, 2], 3)
+
+    run(scenario)
+
+
+@pytest.mark.parametrize("end", ["stop", "cancel", "close"])
+def test_the_end_drops_queued_records_and_waits_for_the_running_handler(end):
+    async def scenario(fake):
+        async def handle(record):
+            started.append(record.offset)
+            await asyncio.sleep(0.03)
+
+        started = []
+        async with assigned(fake) as consumer:
+            task = asyncio.create_task(consumer.run(handle))
+            await until(lambda: started)
+            await consumer.close() if end == "close" else {"stop": consumer.stop, "cancel": task.cancel}[end]()
+            await asyncio.wait([task])
+            assert task.cancelled() if end == "cancel" else task.result() is None
+            assert (started, committed(fake)) == ([0], 1)
+
+    run(scenario)
+
+
+@pytest.mark.long
+def test_a_handler_that_never_ends_is_reported_while_the_member_stays_in_its_group(caplog):
+    async def scenario(fake):
+        async def handle(record):
+            try:
+                await asyncio.Event().wait()
+            except asyncio.CancelledError:
+                cancelled.append(record.offset)
+
+        cancelled = []
+        async with Consumer(settings(fake, max_poll_interval_ms=400, acknowledgement_wait_ms=10)) as consumer:
+            consumer.subscribe("orders")
+            task = asyncio.create_task(consumer.run(handle, concurrency=1))
+            await until(lambda: "at offset 0: the handler has been running" in caplog.text)
+            assert "at offset 0" in str(consumer.trouble)
+            assert (consumer.health().membership, consumer.assignment) == ("stable", {A, B})
+            consumer.stop()
+            await task
+        assert (cancelled, committed(fake)) == ([0], 0)
+        assert "run() is ending while the handler is still running" in caplog.text
+
+    run(scenario)
+
+
+@pytest.mark.long
+def test_handlers_that_never_wait_leave_time_for_heartbeats():
+    async def scenario(fake):
+        async def handle(_record):
+            time.sleep(0.01)  # noqa: ASYNC251
+            heartbeats.append(len(fake.requests_of(HEARTBEAT)))
+            if len(heartbeats) == 80:
+                consumer.stop()
+
+        heartbeats = []
+        add(fake, [None] * 100)
+        async with Consumer(settings(fake, session_timeout_ms=10_000)) as consumer:
+            consumer.subscribe("orders")
+            await consumer.run(handle)
+        assert len(set(heartbeats[10:])) > 2
+
+    run(scenario)
+
+
+def test_reading_pauses_at_the_limit_of_bytes_but_not_for_other_partitions():
+    async def scenario(fake):
+        async def handle(record):
+            if record.partition == 0:
+                await release.wait()
+            handled.append(record)
+
+        for partition in (0, 1):
+            add(fake, [b"k"] * 30, bytes(10_000), partition)
+        handled, release = [], asyncio.Event()
+        async with assigned(fake, A, B, max_poll_records=1) as consumer:
+            task = asyncio.create_task(consumer.run(handle, order="partition", buffer_bytes=100_000))
+            await until(lambda: len(handled) == 33)
+            assert await consumer.position(A) == 3 + 5
+            release.set()
+            await until(lambda: len(handled) == 66)
+            consumer.stop()
+            await task
+
+    run(scenario)
+
+
+@pytest.mark.parametrize(
+    ("given", "arguments", "error", "text"),
+    [
+        ({"acknowledgement_mode": "implicit"}, {}, ConfigError, "acknowledgement.mode=implicit: remove"),
+        ({"enable_auto_commit": False}, {}, ConfigError, "enable.auto.commit=false"),
+        ({"enable_auto_offset_store": False}, {}, ConfigError, "enable.auto.offset.store=false"),
+        ({"group_id": ""}, {}, ConfigError, "needs group.id"),
+        ({}, {"concurrency": 0}, ValueError, "concurrency must be from 1"),
+        ({}, {"retries": None}, TypeError, "retries must be an int"),
+        ({}, {"order": "keys"}, ValueError, "order must be"),
+        ({}, {"backoff_ms": 60_000}, ValueError, "raise backoff_max_ms"),
+        ({}, {"dead_letter_topic": "orders"}, ValueError, "which this consumer reads"),
+        ({}, {"handler": lambda: None}, TypeError, "must take one argument"),
+        ({}, {"handler": lambda _: None, "dead_letter_topic": "dead"}, TypeError, "async def"),
+    ],
+)
+def test_a_contradiction_is_an_error_and_commits_no_record(given, arguments, error, text):
+    async def scenario(fake):
+        fake.add_topic("dead")
+        async with Consumer(settings(fake, **given)) as consumer:
+            consumer.assign([A])
+            with pytest.raises(error, match=text):
+                await consumer.run(**{"handler": ignore} | arguments)
+        assert not committed(fake)
+        assert not fake.topics["dead"].logs[0].records()
+
+    run(scenario)
+
+
+def test_a_missing_dead_letter_topic_is_an_error_before_the_first_record(monkeypatch):
+    async def scenario(fake):
+        async with assigned(fake, allow_auto_create_topics=False) as consumer:
+            with pytest.raises(KafkaError, match="dead: the dead-letter topic cannot be used"):
+                await consumer.run(ignore, dead_letter_topic="dead")
+        assert not committed(fake)
+
+    monkeypatch.setattr("client.consumer.run.dead_letters._CHECK_MS", 100)
+    run(scenario)
+
+
+def test_run_cannot_be_mixed_with_other_readers():
+    async def scenario(fake):
+        async with Consumer(settings(fake)) as consumer:
+            with pytest.raises(ValueError, match="subscribe or assign"):
+                await consumer.run(ignore)
+            consumer.assign([A])
+            task = asyncio.create_task(consumer.run(ignore))
+            await asyncio.sleep(0)
+            for call in (consumer.poll(), anext(consumer), consumer.run(ignore)):
+                with pytest.raises(RuntimeError, match=r"run\(\)"):
+                    await call
+            consumer.stop()
+            await task
+        async with assigned(fake) as consumer:
+            await consumer.poll()
+            with pytest.raises(ConfigError, match="cannot follow a poll"):
+                await consumer.run(ignore)
+
+    run(scenario)
+
+
+def test_a_start_that_was_found_before_the_run_is_committed_before_the_first_record():
+    async def scenario(fake):
+        async def handle(_record):
+            seen.append(committed(fake))
+            consumer.stop()
+
+        seen = []
+        async with Consumer(settings(fake, auto_offset_reset="latest")) as consumer:
+            consumer.assign([A])
+            await consumer.position(A)
+            add(fake, [b"k"])
+            await consumer.run(handle)
+        assert seen == [3]
+
+    run(scenario)
+
+
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
+@pytest.mark.parametrize("has_handler", [False, True])
+def test_a_signal_stops_the_run_unless_the_program_handles_it(number, has_handler):
+    async def scenario(fake):
+        async def handle(record):
+            if record.offset == 0:
+                signal.raise_signal(number)
+            elif record.offset == 2:
+                consumer.stop()
+
+        own, before = [], signal.getsignal(number)
+        if has_handler:
+            signal.signal(number, lambda *_: own.append(number))
+        try:
+            async with assigned(fake) as consumer:
+                await consumer.run(handle)
+            assert has_handler or signal.getsignal(number) == before
+        finally:
+            signal.signal(number, before)
+        assert (committed(fake), own) == ((3, [number]) if has_handler else (1, []))
+
+    run(scenario)
