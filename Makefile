@@ -79,6 +79,7 @@ help:
 ### More tests
 .PHONY: gate test-all test-long test-long-timed test-long-untimed e2e console package test-compiled
 .PHONY: newest-applications fuzz sanitize coverage soak chaos chaos-smoke interop same-faults kafka-tests compose chart helm
+.PHONY: compare-release
 
 # A missing client or right then fails its piece, instead of skipping tests.
 gate test-all: export CI := true
@@ -160,6 +161,10 @@ same-faults: $(VENV)/development
 ## Apache Kafka's own integration tests, in over an hour (Linux, JDK 17, Maven); PICK=regex JOBS=n AGAIN=unexpected
 kafka-tests: $(VENV)/development
 	@$(BIN)/python -m tests.kafka_suite --pick='$(value PICK)' $(if $(JOBS),--jobs $(JOBS)) $(if $(AGAIN),--again $(AGAIN))
+
+## report what differs from the last release, in under 15 minutes (Linux, root); OLD=commit NEW=commit PICK=work
+compare-release: $(VENV)/development
+	@$(BIN)/python -m tests.compare_release $(if $(OLD),--old $(OLD)) $(if $(NEW),--new $(NEW)) $(if $(PICK),--pick $(PICK))
 
 ## docker-compose: three containers, one killed under load; Testcontainers; PICK=java COMPILED=1
 compose: $(VENV)/development
