@@ -2,7 +2,7 @@
 
 import json
 import time
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 
 import pytest
 
@@ -13,11 +13,32 @@ from tests.interop.callers import MORE_COMMANDS, PRODUCERS, missing_client, star
 from tests.interop.runs import need
 
 SETTINGS = {"producer.id.expiration.ms": "2000", "producer.id.expiration.check.interval.ms": "100"}
+#: The clients that docs/guarantees.md lists as protected from batches that pass each other.
+PROTECTED = {"java", "older-java", "confluent-kafka", "older-confluent-kafka", "franz-go", "kafka-python"}
+#: Clients hide their retries, so the broker prints each one that the rule asks for.
+LOG_RETRIES = """
+from broker.api.produce.batch_order import BatchOrder, KafkaError
+
+def check(self, partition, header, context, check=BatchOrder.check):
+    try:
+        check(self, partition, header, context)
+    except KafkaError as error:
+        print(f"{error.code.name} for topic {partition.topic}.", flush=True)
+        raise
+
+BatchOrder.check = check
+"""
 
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    with running_cluster(tmp_path_factory.mktemp("cluster"), nodes=1, settings=SETTINGS) as running:
+    (spy := tmp_path_factory.mktemp("spy") / "sitecustomize.py").write_text(LOG_RETRIES)
+    with ExitStack() as stack:
+        with pytest.MonkeyPatch.context() as patched:
+            patched.setenv("PYTHONPATH", str(spy.parent))
+            running = stack.enter_context(
+                running_cluster(tmp_path_factory.mktemp("cluster"), nodes=1, settings=SETTINGS)
+            )
         yield running
 
 
@@ -63,6 +84,9 @@ def test_a_producer_goes_on_after_its_expiry_and_the_deletion_of_its_records(clu
         wait_for_expiry(admin, client)
         call("produce")
         assert offsets() == [[0, 1]] * 2
+        # After the expiry, the batches were ahead of the log.
+        has_retried = f"NOT_ENOUGH_REPLICAS for topic {client}." in cluster.node(1).log_file.read_text()
+        assert has_retried == (client in PROTECTED)
         admin.delete_records({TopicPartition(client, number): 2 for number in range(2)})
         call("produce")
         assert offsets() == [[2]] * 2
