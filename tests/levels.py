@@ -57,8 +57,8 @@ _BY_FILE = "{pytest} -n 3 --dist loadfile --no-loadscope-reorder"
 _WITH_CLIENTS = f"tests/interop/install.sh && {_BY_FILE}"
 _WITH_ALL_CLIENTS = f"tests/interop/install.sh --all && {_BY_FILE}"
 
-#: The unit tests of `make soak` and `make kafka-tests`. The latter takes too long to be a piece itself.
-_HARNESSES = ("tests/soak", "tests/kafka_suite")
+#: The unit tests of `make soak`, `make kafka-tests` and `make compare-release`. The last two are no pieces themselves.
+_HARNESSES = ("tests/soak", "tests/kafka_suite", "tests/compare_release")
 _UNTIMED_UNITS = _in(
     "unit",
     """broker/coordinator broker/log broker/maintenance cluster/metadata cluster/wire
@@ -83,14 +83,15 @@ _OLDER_UPGRADES = tuple(
 _MAIN_E2E = _in(
     "e2e",
     """test_slow_nodes.py test_upgrade.py test_every_file.py test_certificate_renewal.py test_shared_quota.py
-    test_features_together.py::test_all_features test_format9.py test_format10.py test_generated_stubs.py
+    test_features_together.py::test_all_features test_format9.py test_format10.py test_format11.py
     test_several_brokers.py::test_a_dead_or_unmounted_disk_stops_only_its_own_roles_until_it_is_back_or_replaced
     test_store_and_backup.py::test_a_restore_names_missing_records
     test_failover.py::test_a_paused_leader_acknowledges_nothing_and_truncates_its_divergent_log
     test_format1.py test_format2.py test_format3.py test_format4.py test_format5.py test_format6.py test_format7.py
     test_format8.py test_second_start.py test_client_applications.py test_rest_proxy.py test_logins.py test_acls.py
     test_generated_pytest_runs.py test_default_cluster.py test_testing_page.py test_quiet_logs.py
-    test_first_pages.py test_harness.py test_copies.py::test_every_command_is_compared_or_has_a_reason
+    test_violations.py test_injected_failures.py::test_default_consumers_move_to_the_new_leader[cut-elsewhere]
+    test_generated_stubs.py test_first_pages.py test_harness.py test_copies.py::test_every_command_is_compared_or_has_a_reason
     test_copies.py::test_a_copy_answers_like_its_source[0-by_backup]""",
 )
 _TOOLS_E2E = _in(
@@ -135,7 +136,7 @@ PIECES = (
     Piece("untimed-units", GATE, _ON_ALL_CORES, _UNTIMED_UNITS, lane=BACKGROUND),
     # These mix many workloads. Seed 12 reaches the limit of standing tasks, and seed 23 checks for determinism.
     Piece("mixed-seeds", GATE, "make sim SEED=12 COUNT=12 DURATION=15 JOBS=2", lane=BACKGROUND),
-    Piece("long-units", GATE, _ON_ALL_CORES, ("tests/unit",), packages=("prometheus",)),
+    Piece("long-units", GATE, _ON_ALL_CORES, ("tests/unit", "tests/compare_release"), packages=("prometheus",)),
     Piece("older-upgrades", ALL, tests=_OLDER_UPGRADES, may_skip=False),
     Piece(
         "main-e2e",

@@ -6,10 +6,10 @@ import warnings
 from importlib import import_module
 from pathlib import Path
 
-#: 0.1.0 twice, 0.3.0, 0.5.4, 0.6.0, 0.7.0, 0.8.0, 0.9.0, 0.10.0 and 0.11.0.
+#: 0.1.0 twice, 0.3.0, 0.5.4, 0.6.0, 0.7.0, 0.8.0, 0.9.0, 0.10.0, 0.11.0 and 0.12.0.
 RELEASES = (
     *("66422b8", "a4c0d31", "e3d6442", "9b8756b", "8479bed"),
-    *("7c1be59", "7130bec7", "f6b735bd", "73d47057", "f2b0ca7b"),
+    *("7c1be59", "7130bec7", "f6b735bd", "73d47057", "f2b0ca7b", "a23feafb"),
 )
 #: Every release has installed these packages only below `blumfeld`.
 _NEVER_AT_TOP_LEVEL = ("cli", "testkit", "tools")

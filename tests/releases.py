@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[1]
-LAST_RELEASE = "f2b0ca7b"
+LAST_RELEASE = "a23feafb"
 OLD_CODE_MARK = "an earlier release runs"
 
 
