@@ -4,6 +4,9 @@ Most of a send's cost is per batch, so a partition under load gets larger batche
 refused batch must be sent again in parts. So only one batch at a time is larger than any that the leader has accepted.
 A batch that has timed out cannot be split, as it may be written. So the measured speed of the link limits the size too,
 and if the link slows down after a batch has grown, that batch gets more time.
+
+Other clients' share consumers acquire whole batches, and repeat the jobs of one that outlasts its lock. So a batch
+grows only to about `_RECORDS_MAX` records, which is estimated from the sizes of recent ones.
 """
 
 from typing import Final
@@ -12,6 +15,7 @@ from typing import Final
 _FIRST_BYTES_PER_MS: Final = 2
 #: A batch may take this part of request.timeout.ms, so that five in flight need only half of it.
 _TIMEOUT_DIVISOR: Final = 10
+_RECORDS_MAX: Final = 250
 
 
 class BatchGrowth:
@@ -19,6 +23,7 @@ class BatchGrowth:
         "_accepted_bytes",
         "_bytes_max",
         "_bytes_min",
+        "_record_bytes",
         "_timely_bytes",
         "_timeout_factor",
         "_timeout_ms",
@@ -30,6 +35,8 @@ class BatchGrowth:
         #: Never increases. If it is at most `_bytes_min`, batches do not grow.
         self._bytes_max = bytes_max
         self._accepted_bytes = 0
+        #: The mean size of a record in the last batch that was sent.
+        self._record_bytes = 0
         self._timeout_ms = request_timeout_ms
         #: The size that the link carries in time.
         self._timely_bytes = request_timeout_ms * _FIRST_BYTES_PER_MS
@@ -38,16 +45,18 @@ class BatchGrowth:
         #: The number of the pending batch that may exceed `_accepted_bytes`.
         self._trial: int | None = None
 
-    def limit_for(self, number: int) -> int:
+    def limit_for(self, number: int, first_record_bytes: int) -> int:
         """Return the size limit of a new batch."""
-        limit_bytes = min(self._bytes_max, self._timely_bytes)
+        record_bytes = min(self._record_bytes, first_record_bytes)
+        limit_bytes = min(self._bytes_max, self._timely_bytes, _RECORDS_MAX * record_bytes)
         if self._trial is None:
             self._trial = number
             return max(self._bytes_min, limit_bytes)
         return max(self._bytes_min, min(self._accepted_bytes, limit_bytes))
 
-    def on_sent(self, number: int, size_bytes: int) -> None:
+    def on_sent(self, number: int, size_bytes: int, record_count: int) -> None:
         """A batch that has stayed small tries nothing new, so the next one need not wait for its result."""
+        self._record_bytes = size_bytes // record_count
         if size_bytes <= max(self._bytes_min, self._accepted_bytes):
             self.on_removed(number)
 

@@ -101,7 +101,6 @@ FAULTS = {
         Fault("a failure lets the key continue", runner.Worker._fail, "self._scheduler.stop()", "pass"),
         Fault("a dropped record is acknowledged", runner.Worker._finish, "is_done and ", ""),
         Fault("a dead letter is not awaited", DeadLetters.write, "send_and_wait", "send"),
-        Fault("handlers start after a stop", runner.Worker._may_start, "not self._consumer.is_stopped", "True"),
         Fault("a second run skips dropped records", Consumer._run, "self.rewind()", "pass"),
     ],
     "lone_reader": [

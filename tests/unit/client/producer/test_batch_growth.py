@@ -2,6 +2,7 @@
 
 import asyncio
 from contextvars import ContextVar
+from itertools import cycle
 
 import pytest
 
@@ -44,17 +45,17 @@ def test_the_settings_limit_the_growth(settings, size):
 
 def test_one_batch_at_a_time_exceeds_the_accepted_size_and_none_after_a_refusal():
     growth = BatchGrowth(100, 5000, 30_000)
-    assert growth.limit_for(0) == 5000
-    growth.on_sent(0, 100)
-    assert growth.limit_for(1) == 5000
-    growth.on_sent(1, 700)
-    assert growth.limit_for(2) == 100
+    assert growth.limit_for(0, 100) == 100
+    growth.on_sent(0, 100, 1)
+    assert growth.limit_for(1, 100) == 5000
+    growth.on_sent(1, 700, 1)
+    assert growth.limit_for(2, 100) == 100
     growth.on_accepted(700), growth.on_removed(1)
-    assert [growth.limit_for(number) for number in (3, 4)] == [5000, 700]
+    assert [growth.limit_for(number, 100) for number in (3, 4)] == [5000, 700]
     growth.on_too_large(5000), growth.on_removed(3)
-    assert growth.limit_for(5) == 700
+    assert growth.limit_for(5, 100) == 700
     growth.on_too_large(700)
-    assert growth.limit_for(6) == 100
+    assert growth.limit_for(6, 100) == 100
 
 
 @pytest.mark.long
@@ -168,6 +169,32 @@ def test_batches_grow_only_as_far_as_the_link_carries_them_in_time(bytes_per_ms,
     assert min(250_000, bytes_per_ms * timeout_ms // 20) < max(sent) < bytes_per_ms * timeout_ms
 
 
+@pytest.mark.parametrize(
+    "sizes",
+    [[90], [400, 90, 90], [90] * 99 + [5000], [5000] * 40 + [None] + [90] * 3000, [5000] + [90] * 3000],
+    ids=["equal", "mixed", "rarely large", "small after large", "a large one first"],
+)
+def test_a_batch_grows_only_to_about_250_records(sizes):
+    """Other clients' share consumers acquire whole batches. In `sizes`, None stands for a flush."""
+
+    def send_all():
+        while batches := accumulator.drain([partition], 2**20, 0):
+            sent.append((batches[0].record_count, batches[0].builder_size_bytes))
+            accumulator.note_round_trip(batches[0], 0)
+            accumulator.on_acknowledged(batches[0])
+
+    config = producer_config({"bootstrap.servers": "host:1", "linger.ms": 0})
+    accumulator, partition, sent = Accumulator(_accumulator_settings(config)), TopicPartition("a", 0), []
+    accumulator.set_producer_id(ProducerId(1, 0))
+    for number, size in zip(range(1, 3001), cycle(sizes)):
+        if size is not None:
+            accumulator.append(partition, (None, bytes(size), 0, ()), 0)
+        if size is None or number % 1000 == 0:
+            send_all()
+    assert max(count for count, _ in sent) <= 350
+    assert max(size_bytes for _, size_bytes in sent) > 24_000
+
+
 def test_a_grown_batch_gets_twice_the_time_after_each_timeout_until_the_link_is_fast_again():
     growth, extra = BatchGrowth(100, 1600, 1000), []
     growth.on_timeout(100)
@@ -175,7 +202,7 @@ def test_a_grown_batch_gets_twice_the_time_after_each_timeout_until_the_link_is_
         extra.append(growth.extra_ms(1600))
         growth.on_timeout(1600)
     assert extra == [0, 1000, 3000, 7000, 15_000, 15_000]
-    assert (growth.extra_ms(100), growth.extra_ms(250), growth.limit_for(0)) == (0, 2000, 100)
+    assert (growth.extra_ms(100), growth.extra_ms(250), growth.limit_for(0, 100)) == (0, 2000, 100)
     growth.on_round_trip(1600, 9000)
     assert growth.extra_ms(1600) == 15_000
     growth.on_round_trip(1600, 900)

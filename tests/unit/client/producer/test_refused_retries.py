@@ -33,10 +33,12 @@ def test_a_written_batch_whose_retry_is_refused_is_not_duplicated(code):
 
     async def scenario(fake, producer):
         log = fake.add_topic("orders").logs[0]
+        # Batches grow only after the first.
+        await producer.send_and_wait("orders", VALUES[0])
         fake.script(PRODUCE, write_and_time_out, refusal(code))
-        assert all("may have been written" in str(each) for each in await send_all(producer, VALUES[:20]))
-        await producer.send_and_wait("orders", VALUES[20])
-        assert [value for _, value in log.records()] == VALUES[:21]
+        assert all("may have been written" in str(each) for each in await send_all(producer, VALUES[1:21]))
+        await producer.send_and_wait("orders", VALUES[21])
+        assert [value for _, value in log.records()] == VALUES[:22]
 
     run(scenario, brokers=1, linger_ms=20)
 
