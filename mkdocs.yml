@@ -40,6 +40,7 @@ nav:
       - docs/client.md
       - docs/queues.md
       - docs/schemas.md
+      - docs/protobuf-indexes.md
       - docs/schema-records.md
       - docs/rest-proxy.md
       - docs/records.md

@@ -17,6 +17,8 @@ _FIELDS: Final = {
     "validateFields": bool,
     "validateNewSchemas": bool,
     "validateRules": bool,
+    # Differs from Confluent's registry, which has no companion subjects.
+    "alwaysCreateCompanions": bool,
     "compatibilityLevel": str,
     "compatibilityPolicy": str,
     "compatibilityGroup": str,

@@ -116,7 +116,9 @@ class Subject:
             change = self._decide_new(request, sought, version, candidates, force=force)
         if sought.content.schema_type != "PROTOBUF":
             return change
-        return self._numberings().decide_complete(change, request.text, sought.written)
+        return self._numberings().decide_complete(
+            change, request.text, sought.written, always=self._config.get("alwaysCreateCompanions", False)
+        )
 
     def _has_groups(self, content: Content) -> bool:
         return content.schema_type == "PROTOBUF" and cast("ProtobufSchema", self._parse(content)).has_groups
@@ -266,7 +268,7 @@ class Subject:
             forms.append(self._sought(completed))
         if (number := request.property(VERSION_PROPERTY)) is not None:
             entries = sorted(entries, key=lambda entry: entry.content.property(VERSION_PROPERTY) == number)
-        return search.find_leniently(forms, entries, self._parse, normalize=self._normalizes, is_lookup=is_lookup)
+        return search.find_leniently(forms, entries, self._parse, normalize=self._normalizes)
 
     def _numberings(self) -> "Numberings":
         """Protobuf's library is imported with the first schema that needs it."""

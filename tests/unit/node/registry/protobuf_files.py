@@ -98,6 +98,24 @@ class Box(NamedTuple):
         return base64.b64encode(self.descriptor().SerializeToString()).decode()
 
 
+class UsedBox(Box):
+    """The same, where each nested message is also the type of a field, as in most real files."""
+
+    def descriptor(self):
+        file = super().descriptor()
+        for name, number in self._numbers().items():
+            field = file.message_type[0].field.add(name=name.lower(), number=number, label="LABEL_OPTIONAL")
+            field.type, field.type_name = field.TYPE_MESSAGE, f".{self.package}.Box.{name}"
+        return file
+
+    def _numbers(self):
+        return {name: number for number, name in enumerate(self.members, 10) if not name.islower()}
+
+    def _text(self):
+        fields = (f".{self.package}.Box.{name} {name.lower()} = {number};" for name, number in self._numbers().items())
+        return f"{super()._text().removesuffix('}')}{' '.join(fields)} }}"
+
+
 class BoxWithGroups(Box):
     """The same in proto2, where every member but Lid and the maps is a group."""
 
