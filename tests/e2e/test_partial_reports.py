@@ -72,7 +72,10 @@ def check_that_reports_name_the_partitions_and_coordinators_that_are_offline(lab
         f"group lag {group} --format=json": '"is_partial": true',
     }
     check_commands(cluster, expected)
-    assert console.get("status")["stops_writes"]
+    status = console.get("status")
+    assert status["stops_writes"]
+    assert status["unwritable_partitions"]
+    assert status["accepts_some_writes"]
     listed = console.get("groups", filter=group)
     assert (listed["groups"][0]["lag"], listed["groups"][0]["is_partial"]) == (2, True)
     assert "incomplete" in listed["warning"]
@@ -102,6 +105,8 @@ def check_that_reports_say_that_writes_have_stopped_without_a_majority_and_the_s
         "writes stopped",
         "offline",
     ]
+    status, body = console.request("GET", "/api/groups")
+    assert (status, "controller" in body["error"]) == (503, True), json.dumps(body)
     assert "may have been replaced" in console.post("records/search", topic="triple", partition=0)["warning"]
 
 

@@ -39,6 +39,7 @@ TOPICS, GROUPS, QUEUE, LIVE = ("a", "b", "c"), ("g1", "g2", "g3", "g4"), "queue"
 BUGS = [
     Fault("partitions without an offset are ignored", group_lags._lag, "key not in partitions", "False"),
     Fault("a topic's tab has other topics' lag", group_lags._with_ends, "lags if topic is None", "lags if True"),
+    Fault("a lower bound is ranked as the lag", groups._row, "lag.possible_total", "lag.total"),
     Fault("the limit comes before the filter", groups.list_groups, "admin, listed,", "admin, listed[:_LISTED_MAX],"),
 ]
 
@@ -111,10 +112,13 @@ class Figures(ToolCluster):
     def topics_of(self, name):
         return {key.topic for key in self.offsets.get(name, ())} | self.subscriptions.get(name, set())
 
-    def check_lag(self, name, lag, is_partial, topic=None):
+    def waiting(self, name, topic):
         """All records of a partition without an offset may be waiting."""
         keys = [key for key in self.ends if key.topic in self.topics_of(name) and topic in (None, key.topic)]
-        waiting = sum(self.ends[key] - self.offsets.get(name, {}).get(key, 0) for key in keys)
+        return sum(self.ends[key] - self.offsets.get(name, {}).get(key, 0) for key in keys)
+
+    def check_lag(self, name, lag, is_partial, topic=None):
+        waiting = self.waiting(name, topic)
         assert (lag or 0) <= waiting if is_partial else (lag or 0) == waiting, f"console: {name} in {topic}: {lag}"
         self.exact_cells += not is_partial
 
@@ -148,8 +152,14 @@ class Figures(ToolCluster):
         for name in {key.topic for key in self.ends} if is_whole and not topic else ():
             total = sum(name in self.topics_of(each) for each in (*GROUPS, QUEUE, LIVE))
             assert listed["by_topic"].get(name, {"total": 0})["total"] == total, f"console: the groups of {name}"
+        if self.is_healthy:
+            shown = [self.waiting(row["group_id"], topic) for row in listed["groups"]]
+            largest = sorted((self.waiting(name, topic) for name in (*GROUPS, QUEUE, LIVE)), reverse=True)
+            assert shown == largest[: len(shown)], f"console: the most lagging groups in {topic}: {listed['groups']}"
         for row in listed["groups"]:
             name = row["group_id"]
+            bounds = {self.waiting(name, topic)} | (set() if self.is_healthy else {None})
+            assert row["lag_max"] in bounds, f"console: the upper bound of {name} in {topic}: {row['lag_max']}"
             self.check_lag(name, row["lag"], row["is_partial"], topic)
             if not topic:
                 for other in (await self.get("group", name=name), await self.command(group_command.lag, name)):

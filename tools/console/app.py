@@ -32,7 +32,7 @@ from tools.console import (
     topics,
     users,
 )
-from tools.console.session import Session
+from tools.console.session import Session, Stalled
 from tools.http.access import AccessPolicy
 from tools.http.arguments import Arguments, BadRequest
 from tools.http.server import BODY_BYTES_MAX as BODY_BYTES_MAX
@@ -141,7 +141,8 @@ async def _serve(session: Session, handler: Handler, request: Request) -> Respon
     try:
         async with asyncio.timeout(_REQUEST_TIMEOUT_S):
             values = await read_json(request) if request.method == "POST" else request.query_params
-            return JSONResponse(await handler(session, Arguments(values)))
+            result = handler(session, Arguments(values))
+            return JSONResponse(await (result if request.method == "POST" else session.unless_stalled(result)))
     except (
         BadRequest,
         FilterError,
@@ -158,5 +159,7 @@ async def _serve(session: Session, handler: Handler, request: Request) -> Respon
     except SchemaRegistryError as error:
         # Status 401 would be taken to be about the console's own token.
         return error_response(error.status if error.status in (403, 404, 409, 422) else 502, str(error))
+    except Stalled as error:
+        return error_response(503, str(error))
     except TimeoutError:
         return error_response(504, f"the request took more than {_REQUEST_TIMEOUT_S:.0f} s; check the cluster's status")

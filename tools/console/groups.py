@@ -33,7 +33,8 @@ _NAMED_MAX: Final = 2
 _ORDERS: Final[dict[str, Callable[[dict[str, Any]], Any]]] = {
     "Name": lambda row: row["group_id"],
     "State": lambda row: row["state"],
-    "Lag": lambda row: -1 if row["lag"] is None else row["lag"],
+    # A consumer that is stuck before its first commit has a lower bound of 0.
+    "Lag": lambda row: -1 if row["possible_lag"] is None else row["possible_lag"],
 }
 
 
@@ -73,18 +74,22 @@ async def list_groups(session: Session, arguments: Arguments) -> dict[str, Any]:
 def _row(group: GroupListing, lag: GroupLag | KafkaError) -> dict[str, Any]:
     is_share = group.type == "share"
     if isinstance(lag, KafkaError):
-        return asdict(group) | (totals([]) if is_share else {}) | {"lag": None, "is_partial": True, "topics": []}
+        unknown: dict[str, Any] = {"lag": None, "lag_max": None, "possible_lag": None, "is_partial": True, "topics": []}
+        return asdict(group) | (totals([]) if is_share else {}) | unknown
     counts = totals(lag.progress) if is_share else {"lag": lag.total}
-    return asdict(group) | counts | {"is_partial": lag.is_partial, "topics": sorted(lag.topics)}
+    bounds = {"lag_max": lag.total_max, "possible_lag": lag.possible_total, "is_partial": lag.is_partial}
+    return asdict(group) | counts | bounds | {"topics": sorted(lag.topics)}
 
 
 async def describe_group(session: Session, arguments: Arguments) -> dict[str, Any]:
     admin, name = await session.reachable_admin(), arguments.text("name")
     group, lag = await _group_with_lag(admin, name)
+    bound = {"lag_max": lag.total_max}
     if group.type == "share":
-        return share_group_json(group, lag.progress, lag.left_out) | {"config": await _group_config(admin, name)}
+        config = await _group_config(admin, name)
+        return share_group_json(group, lag.progress, lag.left_out) | bound | {"config": config}
     partitions = lag_json(LagView(group, lag.lags, {}))["partitions"]
-    return group_json(group, lag.lags, lag.left_out) | {"partitions": partitions}
+    return group_json(group, lag.lags, lag.left_out) | bound | {"partitions": partitions}
 
 
 async def time_lag(session: Session, arguments: Arguments) -> dict[str, Any]:
@@ -121,8 +126,9 @@ async def seek(session: Session, arguments: Arguments) -> dict[str, Any]:
         if arguments.has("partition"):
             numbers = [arguments.number("partition", high=len(numbers) - 1)]
         ends = await consumer.end_offsets([TopicPartition(topic, number) for number in numbers])
+        starts = await consumer.beginning_offsets(list(ends))
         if previewed := arguments.offsets("offsets"):
-            offsets = await _within_logs(consumer, {TopicPartition(topic, n): at for n, at in previewed.items()}, ends)
+            offsets = _within_logs({TopicPartition(topic, n): at for n, at in previewed.items()}, starts, ends)
         else:
             offsets = await offsets_at(consumer, position, ends)
     group = (await admin.describe_groups([name]))[name]
@@ -136,18 +142,24 @@ async def seek(session: Session, arguments: Arguments) -> dict[str, Any]:
             if error is not None:
                 raise error
     moves = [
-        {"partition": key.partition, "from": committed[key].offset if key in committed else None, "to": offset}
+        _move(key.partition, committed[key].offset if key in committed else None, offset, starts[key], ends[key])
         for key, offset in sorted(offsets.items())
     ]
     return {"moves": moves, "to_ms": position.timestamp_ms if isinstance(position, Since) else None}
 
 
-async def _within_logs(consumer: Consumer, previewed: Offsets, ends: Offsets) -> dict[TopicPartition, int]:
+def _move(partition: int, old: int | None, new: int, start: int, end: int) -> dict[str, int | None]:
+    """Count only the offsets that the log holds. A group without an offset has read none of them."""
+    before, after = (min(max(offset, start), end) for offset in (old or 0, new))
+    counts = {"skipped": max(0, after - before), "repeated": max(0, before - after)}
+    return {"partition": partition, "from": old, "to": new, **counts}
+
+
+def _within_logs(previewed: Offsets, starts: Offsets, ends: Offsets) -> dict[TopicPartition, int]:
     """An offset that has been deleted since the preview becomes the first one that exists."""
     if any(offset > ends.get(key, -1) for key, offset in previewed.items()):
         raise BadRequest("the topic has changed since the preview -> cancel, and preview again")
-    beginnings = await consumer.beginning_offsets(list(previewed))
-    return {key: max(offset, beginnings[key]) for key, offset in previewed.items()}
+    return {key: max(offset, starts[key]) for key, offset in previewed.items()}
 
 
 async def delete(session: Session, arguments: Arguments) -> dict[str, Any]:

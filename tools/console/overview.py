@@ -36,12 +36,13 @@ async def status(session: Session, arguments: Arguments) -> dict[str, Any]:
     monitor = await session.current_monitor()
     view: dict[str, Any] = {"bootstrap_servers": session.bootstrap_servers, "problems": [], "unchecked": []}
     view |= {"warnings": [], "advice": None, "stops_writes": False, "is_current": False, "read_only": session.read_only}
+    view |= {"unwritable_partitions": 0, "accepts_some_writes": False}
     view["has_faults"] = not session.read_only and session.faults is not None and bool(session.faults.proxy_servers())
     if monitor.error is not None:
         return view | {"verdict": "unreachable", "problems": [session.format_error(monitor.error)]}
     if monitor.snapshot is None:
         return view | {"verdict": "connecting"}
-    health = monitor.snapshot.health
+    health, partitions = monitor.snapshot.health, monitor.snapshot.partitions
     return view | {
         "verdict": health.verdict(),
         "problems": health.problems(),
@@ -49,6 +50,8 @@ async def status(session: Session, arguments: Arguments) -> dict[str, Any]:
         "unchecked": health.unchecked(),
         "advice": health.advice(),
         "stops_writes": health.stops_writes,
+        "unwritable_partitions": sum(row.state.stops_writes for row in partitions),
+        "accepts_some_writes": any(not row.state.stops_writes and not row.internal for row in partitions),
         "is_current": not health.has_no_controller,
     }
 

@@ -2,9 +2,9 @@
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Awaitable, Mapping
 from contextlib import asynccontextmanager, suppress
-from typing import Final
+from typing import Final, TypeVar
 
 from client.admin.admin import Admin
 from client.config import CONSUMER_KEYS, PRODUCER_KEYS, Setting, client_config
@@ -23,12 +23,20 @@ from tools.reports.setting_meanings import MeaningsAdmin
 from tools.search.decoding import RecordDecoding
 from tools.test_support.topics import TopicAdmin
 
+T = TypeVar("T")
+
 #: The monitor stops when no page has asked for its data for this long.
 _IDLE_S: Final = 15.0
 #: A page waits at most this long for the first sample after an idle time.
 _FIRST_SAMPLE_S: Final = 5.0
+#: Without an active controller, a page waits this long for its data, and then shows the reason.
+_OUTAGE_WAIT_S: Final = 5.0
 #: Maximum number of concurrent record searches, each of which may hold a large fetch response.
 _SEARCHES_MAX: Final = 2
+
+
+class Stalled(Exception):
+    """A page's data cannot be read, because the cluster has no active controller."""
 
 
 class Session:
@@ -111,6 +119,21 @@ class Session:
             # The error is kept, and would collect a traceback with every request.
             raise error.with_traceback(None)
         return self.admin
+
+    async def unless_stalled(self, reading: Awaitable[T]) -> T:
+        """Return the result of `reading`. Raises Stalled if it takes long while no controller is active.
+
+        Brokers still respond to many requests then, so the attempt is worthwhile.
+        """
+        task = asyncio.ensure_future(reading)
+        try:
+            while not (await asyncio.wait([task], timeout=_OUTAGE_WAIT_S))[0]:
+                snapshot = self.monitor.snapshot
+                if self.monitor.error is None and snapshot is not None and snapshot.health.has_no_controller:
+                    raise Stalled(f"this page cannot be loaded: {snapshot.health.problems()[0]}")
+            return task.result()
+        finally:
+            task.cancel()
 
     @asynccontextmanager
     async def running(self) -> AsyncIterator["asyncio.Task[None]"]:

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Final
 
 from client.admin.admin import Admin
@@ -29,10 +29,22 @@ class GroupLag:
     progress: tuple[ShareProgress, ...] = ()
     #: The other partitions of `topics`, unless they are known to be empty. The group has no position there.
     left_out: frozenset[TopicPartition] = frozenset()
+    #: The number of offsets in each partition whose lag is unknown, or None if that number is unknown too.
+    uncounted: Mapping[TopicPartition, int | None] = field(default_factory=dict)
 
     @property
     def total(self) -> int:
         return total_lag(self.lags) + sum(each.lag or 0 for each in self.progress)
+
+    @property
+    def possible_total(self) -> int:
+        """The lag if the group has to read all known offsets of the partitions whose lag is unknown."""
+        return self.total + sum(each or 0 for each in self.uncounted.values())
+
+    @property
+    def total_max(self) -> int | None:
+        """The upper bound of the lag, or None if the offsets of a partition could not be read."""
+        return None if None in self.uncounted.values() else self.possible_total
 
     @property
     def is_partial(self) -> bool:
@@ -45,6 +57,7 @@ class GroupLag:
             lags=tuple(each for each in self.lags if each.partition.topic == topic),
             progress=tuple(each for each in self.progress if each.partition.topic == topic),
             left_out=frozenset(key for key in self.left_out if key.topic == topic),
+            uncounted={key: size for key, size in self.uncounted.items() if key.topic == topic},
         )
 
 
@@ -148,8 +161,9 @@ async def _with_ends(
 def _lag(positions: _Positions, ranges: OffsetRanges, filled: Mapping[str, Collection[TopicPartition]]) -> GroupLag:
     topics, partitions = positions.topics, positions.partitions
     left_out = frozenset(key for name in topics for key in filled.get(name, ()) if key not in partitions)
-    lag = GroupLag(topics=topics, progress=positions.progress, left_out=left_out)
-    if positions.group.type == "share":
-        return lag
-    lags = partition_lags(positions.group, positions.committed, ranges.starts, ranges.ends)
-    return replace(lag, lags=tuple(lags))
+    is_share = positions.group.type == "share"
+    lags = () if is_share else tuple(partition_lags(positions.group, positions.committed, ranges.starts, ranges.ends))
+    known = {each.partition for each in lags if each.lag is not None}
+    known |= {each.partition for each in positions.progress if each.lag is not None}
+    uncounted = {key: ranges.count(key) for key in left_out | (partitions - known)}
+    return GroupLag(topics=topics, lags=lags, progress=positions.progress, left_out=left_out, uncounted=uncounted)

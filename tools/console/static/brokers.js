@@ -70,7 +70,7 @@ export function brokersPage({ show, guard, signal }, broker = "") {
     const entries = view?.configs.toSorted((a, b) => isDynamic(b) - isDynamic(a));
     show(
       heading("Brokers"),
-      card("All brokers", null, brokers ? table(COLUMNS, brokers.map(brokerRow)) : h("p.muted", "Loading…")),
+      card("All brokers", null, brokers ? table(COLUMNS, brokers.map(brokerRow)) : h("p.muted.loading", "Loading…")),
       failure
         ? card("Settings", null, notice("warn", failure.message))
         : view && settingsCard(`Settings of broker ${view.broker}`, entries, { filter, onchange, edit, originOf }),

@@ -8,6 +8,12 @@ export const number = (value) => (value == null ? UNKNOWN : value.toLocaleString
 /** A sum that lacks some of its parts is a lower bound. */
 export const sum = (value, isPartial) => (isPartial && value != null ? `at least ${number(value)}` : number(value));
 
+/** A lag with an upper bound is a range. */
+export function lag(least, most, isPartial) {
+  if (most == null) return sum(least, isPartial);
+  return most > (least ?? 0) ? `${number(least ?? 0)} to ${number(most)}` : number(most);
+}
+
 export const count = (value, noun) => `${number(value)} ${noun}${value === 1 ? "" : "s"}`;
 
 export function bytes(size) {

@@ -53,7 +53,7 @@ const groupRow = (group) => [
   pill(group.state),
   group.type || "classic",
   group.topics.join(", ") || "–",
-  format.sum(group.lag, group.is_partial),
+  format.lag(group.lag, group.lag_max, group.is_partial),
 ];
 
 /** List all groups, or those that read `topic` with their lag in that topic. */
@@ -69,7 +69,7 @@ export function groupsCard({ show, guard, signal }, topic) {
       warnings.length > 0 && notice("warn", ...warnings),
       card(topic ? "Groups that read this topic" : "All groups", search("Filter by name", onchange), content),
     );
-  render([], h("p.muted", "Loading…"));
+  render([], h("p.muted.loading", "Loading…"));
   const refresh = poll(signal, 3000, () =>
     paced(() =>
       guard(async () => {
@@ -110,15 +110,20 @@ export function laggingGroupsCard(signal) {
     update(element, card("Most lagging groups", h("a", { href: "#/groups" }, "All groups"), content));
   const onList = (list) => {
     const warnings = groupWarnings(list);
+    // Idle groups without an offset have wide ranges, which must not displace the largest lags that are certain.
+    const certain = list.groups.filter((each) => each.lag > 0).toSorted((one, other) => other.lag - one.lag);
+    const shown = [...new Set([...list.groups.slice(0, LAGGING_SHOWN), ...certain.slice(0, LAGGING_SHOWN)])];
     render(
       warnings.length > 0 && notice("warn", ...warnings),
-      list.groups.length
-        ? table(GROUP_COLUMNS, list.groups.slice(0, LAGGING_SHOWN).map(groupRow))
+      shown.length
+        ? table(GROUP_COLUMNS, shown.map(groupRow))
         : warnings.length === 0 && h("p.muted", "The cluster has no groups."),
+      shown.some((each) => each.lag_max > each.lag) &&
+        h("p.legend", "A range includes the partitions in which the group has not committed an offset."),
     );
   };
   const onError = (error) => render(h("p.muted", `The groups could not be read: ${error.message.split(" -> ")[0]}`));
-  render(h("p.muted", "Loading…"));
+  render(h("p.muted.loading", "Loading…"));
   poll(signal, 3000, () => paced(() => get("groups", { sort: "Lag", descending: true }).then(onList, onError)));
   return element;
 }
@@ -145,6 +150,15 @@ function deliveryCard(config) {
   };
   const rows = Object.entries(settings).map(([label, value]) => [label, label, value]);
   return card("Delivery", null, table(["Setting", "Value"], rows));
+}
+
+/** The counts are upper bounds, because compaction and transactions leave offsets without a record. */
+function describeMoves(moves) {
+  const effects = Object.entries({ skips: "skipped", repeats: "repeated" })
+    .map(([verb, key]) => [verb, moves.reduce((total, move) => total + move[key], 0)])
+    .filter(([, total]) => total > 0)
+    .map(([verb, total]) => `${verb} up to ${format.count(total, "record")}`);
+  return `The group ${effects.join(", and ") || "skips and repeats no records"}.`;
 }
 
 export function groupPage({ show, guard, signal }, name) {
@@ -237,7 +251,7 @@ export function groupPage({ show, guard, signal }, name) {
             h(
               "dl.stats",
               group.total_waiting == null
-                ? stat("Lag", format.sum(group.total_lag, group.is_partial))
+                ? stat("Lag", format.lag(group.total_lag, group.lag_max, group.is_partial))
                 : stat("Waiting", format.sum(group.total_waiting, group.is_partial)),
               isShare && stat("Delayed", format.number(group.total_delayed)),
               isShare && stat("Held", format.number(group.total_held)),
@@ -285,7 +299,7 @@ export function groupPage({ show, guard, signal }, name) {
       ),
       field("Partition", h("input", { name: "partition", type: "number", min: 0, placeholder: "all" })),
       field(
-        `To: beginning, end, an offset, -100, 10m, or 2026-03-01 12:00 (${format.ZONE})`,
+        `To: beginning, end, an offset, -100 (the last 100), 10m (ago), or 2026-03-01 12:00 (${format.ZONE})`,
         h("input", { name: "to", value: "beginning", required: true }),
       ),
     ];
@@ -294,6 +308,7 @@ export function groupPage({ show, guard, signal }, name) {
       const { moves, to_ms: toMs } = await post("group/seek", { ...body, dry_run: true });
       const preview = [
         toMs != null && h("p", `To the first record from ${format.moment(toMs)} on:`),
+        h("p", describeMoves(moves)),
         table(
           ["Partition", "#From", "#To"],
           moves.map((move) => [move.partition, move.partition, format.number(move.from), format.number(move.to)]),
@@ -319,7 +334,7 @@ export function transactionsPage({ show, guard, signal }) {
     `${each.producer_id}, epoch ${each.producer_epoch}`,
     each.partitions.slice(0, 10).join("  ") + (each.partitions.length > 10 ? " …" : ""),
   ];
-  show(heading("Transactions"), card("Open transactions", null, h("p.muted", "Loading…")));
+  show(heading("Transactions"), card("Open transactions", null, h("p.muted.loading", "Loading…")));
   poll(signal, 2000, () =>
     guard(async () => {
       const { transactions, total, warning } = await get("transactions");

@@ -2,13 +2,16 @@
 
 import { h } from "./dom.js";
 import * as format from "./format.js";
-import { notice, toneOf } from "./widgets.js";
+import { notice, pill, toneOf } from "./widgets.js";
 
 const PROBLEMS_SHOWN = 4;
 
-/** Return the cluster's verdict in a word or two. */
-export const verdictOf = (status) =>
-  status.verdict === "unhealthy" && status.stops_writes ? "writes stopped" : status.verdict;
+/** Return the cluster's verdict in a few words. */
+export function verdictPill(status) {
+  if (status.verdict !== "unhealthy" || !status.stops_writes) return pill(status.verdict);
+  const some = `no writes to ${format.count(status.unwritable_partitions, "partition")}`;
+  return pill("writes stopped", status.accepts_some_writes ? some : "writes stopped");
+}
 
 const listOf = (texts) =>
   h(

@@ -8,7 +8,7 @@ import { clusterName, clusterSwitcher, loadClusters } from "./clusters.js";
 import { h, update } from "./dom.js";
 import { faultsPage } from "./faults.js";
 import { groupPage, groupsPage, transactionsPage } from "./groups.js";
-import { outageNotice, verdictOf } from "./health.js";
+import { outageNotice, verdictPill } from "./health.js";
 import { subjectPage, subjectsPage } from "./schemas.js";
 import { searchPage } from "./search.js";
 import { topicPage, topicsPage } from "./topics.js";
@@ -46,7 +46,7 @@ function showHeader() {
     h("nav", { "aria-label": "Sections" }, sections.map(tab)),
     h("span.address", status.bootstrap_servers),
     status.read_only && pill("read-only"),
-    h("a.verdict", { href: "#/cluster", title: status.problems.join("\n") }, pill(verdictOf(status))),
+    h("a.verdict", { href: "#/cluster", title: status.problems.join("\n") }, verdictPill(status)),
     h("button.theme", { onclick: toggleTheme, "aria-label": "Switch between light and dark" }, "◐"),
   );
 }

@@ -47,7 +47,10 @@ function largestLag(list) {
   const [first] = list.groups;
   if (!first) return isWhole ? ["–", "not read by any group"] : ["unknown", "some groups could not be read"];
   const others = list.total > 1 && `, the largest of ${format.count(list.total, "group")}`;
-  return [format.sum(first.lag, list.partial > 0 || !isWhole), [link("groups", first.group_id), others]];
+  const isBounded = isWhole && list.groups.every((each) => each.lag_max != null);
+  const least = Math.max(...list.groups.map((each) => each.lag ?? 0));
+  const lag = format.lag(least, isBounded ? first.lag_max : null, list.partial > 0 || !isWhole);
+  return [lag, [link("groups", first.group_id), others]];
 }
 
 /** Return an element that keeps itself up to date. The tab below it reports the cluster's errors. */
