@@ -41,12 +41,14 @@ async def follow(source: Target, target: Target, options: MirrorOptions, metrics
             _echo_switched_earlier(mirror)
             for each in mirror.hidden:
                 mirror.note(f"the switch will be refused: {each}")
+        await mirror.warn_of_unmatched()
         await mirror.follow()
     echo(_ALL_SWITCHED)
 
 
 async def dry_run(source: Target, target: Target, options: MirrorOptions) -> None:
     async with _prepared(source, target, options) as mirror:
+        await mirror.warn_of_unmatched()
         plan = mirror.plan
         states = [(topic, "new") for topic in plan.missing] + [(topic, "mirrored") for topic, _ in plan.mirrored]
         keys = {key for topic, _ in states for key in _partitions(topic)}
@@ -78,6 +80,7 @@ async def switch(source: Target, target: Target, options: MirrorOptions) -> None
         await mirror.check_groups_of_switched_topics()
         if mirror.is_switched:
             mirror.refuse_problems()
+            await mirror.warn_of_unmatched()
             echo(_ALL_SWITCHED)
             return
         result = await switching.switch(mirror)

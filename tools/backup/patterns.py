@@ -1,5 +1,6 @@
 """Selects the topics of a backup, and the topics and groups of a mirror."""
 
+from collections.abc import Collection, Iterable
 from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 
@@ -24,3 +25,16 @@ class Patterns(NamedTuple):
 
 
 ALL_NAMES: Final = Patterns()
+
+
+def unmatched(patterns: Iterable[str], names: Collection[str]) -> list[str]:
+    """Return the patterns that match none of `names`."""
+    return [pattern for pattern in patterns if not any(fnmatchcase(name, pattern) for name in names)]
+
+
+def describe_unmatched(option: str, pattern: str, noun: str) -> str:
+    """Return a sentence with its fix, for a pattern of `option` that matches no `noun`."""
+    fix = "correct or remove that option; a pattern may contain * and ?, but is not a regular expression"
+    if "," in pattern:
+        fix = f"repeat the option for each name: {' '.join(f'{option} {each.strip()}' for each in pattern.split(','))}"
+    return f"{option} {pattern} matches no {noun} -> {fix}"

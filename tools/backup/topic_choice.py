@@ -6,7 +6,7 @@ from cluster.metadata.image import MetadataImage
 from cluster.metadata.remote_log import COPY_DISABLE, is_set
 from cluster.metadata.topic_names import REPLAY_LEDGER
 from tools.backup.manifest import BackupError, metadata_of_topics, user_topics
-from tools.backup.patterns import Patterns
+from tools.backup.patterns import Patterns, unmatched
 
 
 class TopicChoice(NamedTuple):
@@ -39,9 +39,8 @@ class TopicChoice(NamedTuple):
 
     def check(self, metadata: MetadataImage) -> None:
         """Raises BackupError, so that a misspelt name does not yield a backup without its topic."""
-        for pattern in self.patterns.included:
-            if not any(Patterns((pattern,)).matches(topic.name) for topic in user_topics(metadata)):
-                raise BackupError(f"no topic matches --topic {pattern} -> see blumfeld topic list")
+        for pattern in unmatched(self.patterns.included, [topic.name for topic in user_topics(metadata)]):
+            raise BackupError(f"no topic matches --topic {pattern} -> see blumfeld topic list")
 
 
 ALL_TOPICS: Final = TopicChoice()

@@ -10,13 +10,13 @@ from client.offsets import EARLIEST, LATEST
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from cluster.metadata.image import MetadataImage
-from cluster.metadata.mirroring import is_read_only
+from cluster.metadata.mirroring import is_read_only, source_of
 from cluster.metadata.topic_names import REPLAY_LEDGER
 from cluster.wire.messages.fetch import PartitionData
 from tools.backup.calls import BackupAdmin
 from tools.backup.foreign_metadata import ForeignMetadata
 from tools.backup.manifest import BackupError
-from tools.backup.patterns import Patterns
+from tools.backup.patterns import ALL_NAMES
 from tools.backup.progress import work_through
 from tools.backup.restore import some_of
 from tools.mirror.access import AccessCopy
@@ -34,6 +34,7 @@ from tools.mirror.replays import MirroredReplays
 from tools.mirror.schema_ids import SCHEMAS_TOPIC, SchemaIds, describe_clashes
 from tools.mirror.switched import SwitchedTopics
 from tools.mirror.topics import TopicCopies, TopicPlan, describe_renewal, is_selected, plan_topics
+from tools.mirror.unmatched import unmatched_groups, unmatched_topics
 
 _ROUND_MS: Final = 5000
 _RETRY_DELAY_S: Final = 1.0
@@ -88,6 +89,8 @@ class Mirror:
         self.check_failures: list[str] = []
         #: What the source hides from this user, and a switch must know. The source logs denials, so a run asks once.
         self.hidden: list[str] = []
+        #: The patterns of topics that matched nothing at the start, as sentences.
+        self.unmatched_topics: list[str] = []
         self.image = MetadataImage()
         self.plan = TopicPlan()
         self.partitions: dict[TopicPartition, PartitionMirror] = {}
@@ -144,6 +147,7 @@ class Mirror:
                 self.source,
                 self.options,
                 self.note,
+                acls=self.image.acls,
                 may_describe_cluster=self._metadata.may_describe_cluster,
                 has_registry=SCHEMAS_TOPIC in destination.topic_ids,
             )
@@ -160,9 +164,19 @@ class Mirror:
         await self._check(plan, destination)
         if self.problems and not goes_on:
             raise MirrorError("\n".join(self.problems))
-        for pattern in self.options.topics.included:
-            if not any(map(Patterns((pattern,)).matches, self.image.topic_ids)):
-                self.note(f"--topic {pattern} matches no topic of the source")
+        copies = (name for name in destination.topic_ids if source_of(destination.mirror_state(name)))
+        self.unmatched_topics = unmatched_topics(self.options, {*self.image.topic_ids, *copies})
+
+    async def warn_of_unmatched(self) -> None:
+        """Report the patterns that match nothing. They may match later, so only a switch refuses them."""
+        sentences = list(self.unmatched_topics)
+        if self.options.groups != ALL_NAMES:
+            with suppress(KafkaError):
+                groups = [each.group_id for each in await self.source.list_groups()]
+                refusals, warnings = unmatched_groups(self.options, groups)
+                sentences += refusals + warnings
+        for sentence in sentences:
+            self.note(sentence)
 
     def _needs_config(self, topic: str) -> bool:
         return self._mirrors_replay_ledger if topic == REPLAY_LEDGER else is_selected(self.options, topic)

@@ -29,6 +29,7 @@ from tools.mirror.ledger import Item, Kind, Ledger, Written
 from tools.mirror.live_keys import uncompared_below
 from tools.mirror.options import MirrorOptions
 from tools.mirror.schema_ids import SCHEMAS_TOPIC
+from tools.mirror.unmatched import Unmatched, unmatched_groups, unmatched_without_source
 
 #: The source counts as stopped if nothing is written or committed for this long.
 _QUIET_S: Final = 3
@@ -80,7 +81,7 @@ async def force_switch(
     destination: BackupAdmin, options: MirrorOptions, report: Callable[[str], None]
 ) -> list[TopicImage]:
     """Switch the mirrored topics that began with one of `options.servers`. Raises MirrorError and KafkaError."""
-    topics, is_partly_moved = await _copies_of(destination, options)
+    topics, is_partly_moved = await _copies_of(destination, options, report)
     ids = {
         TopicPartition(each.name, number): each.topic_id for each in topics for number in range(len(each.partitions))
     }
@@ -130,12 +131,15 @@ async def check_all_were_copied(destination: BackupAdmin, options: MirrorOptions
     except KafkaError as error:
         raise MirrorError(f"the topics are switched, but whether the source had more is unknown: {error}") from None
     clusters, mirrored = _mirrored_from(image, options.servers)
-    known = {str(item.name[0]) for item in written if item.kind is Kind.UNCOPIED and item.owner in clusters}
-    if names := sorted(filter(options.topics.matches, known - mirrored)):
+    if names := sorted(filter(options.topics.matches, _uncopied(written, clusters) - mirrored)):
         raise MirrorError(
             f"the mirrored topics are switched, but these topics of the source were never copied: {', '.join(names)} "
             "-> create or restore them; --exclude-topic accepts their absence"
         )
+
+
+def _uncopied(written: Written, clusters: Collection[str]) -> set[str]:
+    return {str(item.name[0]) for item in written if item.kind is Kind.UNCOPIED and item.owner in clusters}
 
 
 async def _report_unverified(
@@ -189,16 +193,24 @@ def _mirrored_from(image: MetadataImage, servers: str) -> tuple[set[str], set[st
     return clusters, {name for name, origin in origins.items() if origin.cluster_id in clusters}
 
 
-async def _copies_of(destination: BackupAdmin, options: MirrorOptions) -> tuple[list[TopicImage], bool]:
+async def _copies_of(
+    destination: BackupAdmin, options: MirrorOptions, report: Callable[[str], None]
+) -> tuple[list[TopicImage], bool]:
     """Return the selected read-only mirrored topics, and whether other topics of their source were switched before."""
     _, image = await destination.export_metadata()
-    _, mirrored = _mirrored_from(image, options.servers)
+    clusters, mirrored = _mirrored_from(image, options.servers)
     names = set(filter(options.topics.matches, mirrored))
     if not names:
-        known = some_of({origin.servers for origin in _origins(image).values()}) or "none"
+        sources = some_of({origin.servers for origin in _origins(image).values()}) or "none"
         raise MirrorError(
-            f"no selected topic is mirrored from {options.servers}; the sources of mirrored topics are: {known}"
+            f"no selected topic is mirrored from {options.servers}; the sources of mirrored topics are: {sources}"
         )
+    # `check_all_were_copied` reports the selected topics that the mirror knew, after the others have been switched.
+    known = set(mirrored)
+    with suppress(KafkaError):
+        if any(unmatched_without_source(options, known)):
+            known |= _uncopied(await Ledger(destination).read(), clusters)
+    _refuse_unmatched(unmatched_without_source(options, known), report, f"{_NOT_SWITCHED}: ")
     switched = {name for name in mirrored if not is_read_only(image.mirror_state(name))}
     return [each for each in user_topics(image) if each.name in names and each.name not in switched], bool(switched)
 
@@ -212,8 +224,8 @@ async def _check_not_copied(destination: BackupAdmin, ends: _Offsets) -> None:
 
 async def _complete_copy(mirror: Mirror) -> tuple[_Offsets, _Producers, int]:
     """Copy the rest of a source that has stopped. Return the end offsets, the producers and the number of groups."""
-    if mirror.hidden:
-        raise MirrorError("\n".join(mirror.hidden))
+    if refusals := mirror.hidden + mirror.unmatched_topics:
+        raise MirrorError("\n".join(refusals))
     await mirror.refresh()
     await _refuse_problems(mirror)
     ends = await _source_end_offsets(mirror, mirror.partitions)
@@ -314,9 +326,17 @@ async def _final_groups(mirror: Mirror) -> dict[str, GroupOffsets]:
         raise MirrorError(f"these groups still commit at the source: {some_of(moved)} -> stop their consumers")
     with at_source():
         listed = await mirror.source.list_groups()
+    _refuse_unmatched(unmatched_groups(mirror.options, [each.group_id for each in listed]), mirror.note)
     if joined := {each.group_id for each in listed if each.group_id in groups and each.state not in ("Empty", "Dead")}:
         mirror.note(f"these groups still have members at the source, whose later commits are lost: {some_of(joined)}")
     return groups
+
+
+def _refuse_unmatched(found: Unmatched, warn: Callable[[str], None], prefix: str = "") -> None:
+    for warning in found.warnings:
+        warn(warning)
+    if found.refusals:
+        raise MirrorError(prefix + "\n".join(found.refusals))
 
 
 def _check_coordinators(mirror: Mirror) -> None:
