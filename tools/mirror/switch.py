@@ -18,6 +18,7 @@ from cluster.metadata.mirroring import MIRROR_SWITCH, MirrorSource, MirrorSwitch
 from cluster.metadata.topic_names import CONSUMER_OFFSETS, REPLAY_LEDGER
 from tools.backup.calls import BackupAdmin
 from tools.backup.manifest import GroupOffsets, user_topics
+from tools.backup.patterns import ALL_NAMES
 from tools.backup.progress import work_through
 from tools.backup.replay_copy import LedgerReader, describe_uneven_replays
 from tools.backup.restore import PRODUCER_ID_MARGIN, raise_first, redelivery_notes, some_of
@@ -228,6 +229,7 @@ async def _complete_copy(mirror: Mirror) -> tuple[_Offsets, _Producers, int]:
         raise MirrorError("\n".join(refusals))
     await mirror.refresh()
     await _refuse_problems(mirror)
+    await _check_group_patterns(mirror)
     ends = await _source_end_offsets(mirror, mirror.partitions)
     await sleep(_QUIET_S)
     await _check_stopped(mirror, ends)
@@ -314,10 +316,7 @@ async def _finish_id_search(mirror: Mirror) -> None:
 
 async def _final_groups(mirror: Mirror) -> dict[str, GroupOffsets]:
     """Return the offsets of the source's groups, once they no longer change."""
-    _check_coordinators(mirror)
-    with at_source():
-        # Unlike the list of groups, this fails for a group that is denied or has no coordinator.
-        await mirror.source.offsets_of_groups(mirror.options.groups.names or ())
+    await _check_groups_are_readable(mirror)
     groups = await mirror.groups.read(mirror.partitions)
     await sleep(_QUIET_S if groups else 0)
     if moved := {
@@ -326,10 +325,24 @@ async def _final_groups(mirror: Mirror) -> dict[str, GroupOffsets]:
         raise MirrorError(f"these groups still commit at the source: {some_of(moved)} -> stop their consumers")
     with at_source():
         listed = await mirror.source.list_groups()
-    _refuse_unmatched(unmatched_groups(mirror.options, [each.group_id for each in listed]), mirror.note)
     if joined := {each.group_id for each in listed if each.group_id in groups and each.state not in ("Empty", "Dead")}:
         mirror.note(f"these groups still have members at the source, whose later commits are lost: {some_of(joined)}")
     return groups
+
+
+async def _check_groups_are_readable(mirror: Mirror) -> None:
+    _check_coordinators(mirror)
+    with at_source():
+        # Unlike the list of groups, this fails for a group that is denied or has no coordinator.
+        await mirror.source.offsets_of_groups(mirror.options.groups.names or ())
+
+
+async def _check_group_patterns(mirror: Mirror) -> None:
+    if mirror.options.groups != ALL_NAMES:
+        await _check_groups_are_readable(mirror)
+        with at_source():
+            listed = await mirror.source.list_groups()
+        _refuse_unmatched(unmatched_groups(mirror.options, [each.group_id for each in listed]), mirror.note)
 
 
 def _refuse_unmatched(found: Unmatched, warn: Callable[[str], None], prefix: str = "") -> None:
