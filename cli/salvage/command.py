@@ -142,9 +142,12 @@ def metadata(source: Path, target: Path, node_id: int) -> None:
     from node.salvage.recovery import copy_metadata, stopped_node
 
     with _reporting_errors():
+        if not target.parent.is_dir():
+            click.echo(f"warning: {target.parent} did not exist -> check that {target} is the node's log.dir", err=True)
         target.mkdir(parents=True, exist_ok=True)
         with stopped_node(source) as source_disk, stopped_node(target) as target_disk:
-            copy_metadata(source_disk, target_disk, node_id)
+            for name in copy_metadata(source_disk, target_disk, node_id):
+                click.echo(f"kept as  {name}")
     click.echo(f"node {node_id} now has the metadata of {source}; start both nodes and any others")
     click.echo("then run blumfeld cluster status: a partition without an in-sync replica needs an unclean election")
 
@@ -156,27 +159,31 @@ def aside(data: Path) -> None:
     from node.salvage.recovery import reset_node, stopped_node
 
     with _reporting_errors(), stopped_node(data) as disk:
-        for name in reset_node(disk):
-            click.echo(f"kept as  {name}")
+        renamed = reset_node(disk)
+    for name in renamed:
+        click.echo(f"kept as  {name}")
+    if not renamed:
+        click.echo(f"warning: {data} has no metadata and no logs -> check that it is the node's log.dir", err=True)
     click.echo("this node will now start as a new node")
 
 
 @salvage.command()
-@click.argument("data", type=DIRECTORY)
+@click.argument("data", type=DIRECTORY, nargs=-1, required=True)
 @click.option("-t", "--topic", "topics", multiple=True, help="Only logs of this topic; may be repeated.")
 @target_options
-def records(data: Path, topics: tuple[str, ...], target: Target) -> None:
+def records(data: tuple[Path, ...], topics: tuple[str, ...], target: Target) -> None:
     """Write the records of stray logs into topics again.
 
-    Each partition gets its committed records at their offsets. Run the command again to resume it, or to add the end
-    of another node's longer copy. It reads past damage, and fails if it has left anything out.
+    Each partition gets its committed records at their offsets. Pass the directories of all nodes, because one may have
+    a longer log, or know of an erasure. Run the command again to resume it. It reads past damage, and fails if it has
+    left anything out.
     """
     from cli.failures import run
     from cli.salvage.records import restore_records
     from cluster.host.disk import HostDisk
 
     with _reporting_errors():
-        run(restore_records(target, HostDisk(str(data)), topics))
+        run(restore_records(target, [HostDisk(str(each)) for each in data], topics))
 
 
 @salvage.command()

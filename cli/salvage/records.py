@@ -3,36 +3,50 @@
 Every run sends all batches. The leader compares those that it has, and appends the rest, so a run resumes another.
 """
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from pathlib import Path
 
+from broker.log.deletion.erasures import Erasures
+from broker.log.names import parse_stray_directory
 from cli.failures import CommandFailed, format_error
 from cli.options import Target
 from cli.salvage.sending import send_committed
 from cli.terminal import echo
+from client.offsets import EARLIEST, LATEST
 from client.wording import count
 from cluster.errors import ErrorCode, KafkaError
-from cluster.ids import Uuid
+from cluster.ids import TopicIdPartition, Uuid
 from cluster.metadata.topic_names import INTERNAL_TOPICS
 from cluster.seams import Disk
+from node.salvage.deleted_copy import read_erasures
 from node.salvage.recovery import StoredLog, stored_logs
 from node.salvage.stray_log import open_stray
 from tools.backup.calls import BackupAdmin
+from tools.backup.survey import LogSurvey
 
 
-async def restore_records(target: Target, disk: Disk, topics: Collection[str]) -> None:
+async def restore_records(target: Target, disks: Sequence[Disk], topics: Collection[str]) -> None:
     """Write back each stray log, or only those of `topics` if given. Raises CommandFailed if anything is left out."""
-    strays = [log for log in stored_logs(disk) if log.is_stray and (not topics or log.partition.topic in topics)]
-    if (absent := set(topics) - {log.partition.topic for log in strays}) or not strays:
+    found = [(disk, log) for disk in disks for log in stored_logs(disk) if log.is_stray]
+    strays = [(disk, log) for disk, log in found if not topics or log.partition.topic in topics]
+    names = {log.partition.topic for _, log in strays}
+    if (absent := set(topics) - names) or not strays:
         raise CommandFailed("there are no stray logs here" + (f" for {', '.join(sorted(absent))}" if absent else ""))
-    for topic in sorted({log.partition.topic for log in strays}.intersection(INTERNAL_TOPICS)):
+    for topic in sorted(names.intersection(INTERNAL_TOPICS)):
         echo(f"{topic}: skipped, internal topic")
-    logs, incomplete = [log for log in strays if log.partition.topic not in INTERNAL_TOPICS], 0
+    logs, incomplete = [(disk, log) for disk, log in strays if log.partition.topic not in INTERNAL_TOPICS], 0
+    # A broker that was down has not learned of an erasure, and one that crashed may not have applied it to its log.
+    erasures = Erasures()
+    for disk in disks:
+        for key, offset in read_erasures(disk):
+            erasures.add(key, offset)
     async with BackupAdmin(target.config()) as admin:
-        topic_ids = await _topic_ids(admin, logs)
-        for log in logs:
+        topic_ids = await _topic_ids(admin, sorted((log for _, log in logs), key=lambda log: log.partition))
+        for disk, log in logs:
+            topic_id, erased_below = topic_ids[log.partition.topic], erasures.offset_of(_former_key(log))
             try:
-                incomplete += not await _restore_log(admin, disk, log, topic_ids[log.partition.topic])
+                is_clean = await _apply_erasure(admin, log, topic_id, erased_below)
+                incomplete += not (is_clean and await _restore_log(admin, disk, log, topic_id, erased_below))
             except KafkaError as error:
                 echo(f"{log.partition}: {_describe_refusal(error)}; keep {log.directory}")
                 incomplete += 1
@@ -57,10 +71,37 @@ async def _topic_ids(admin: BackupAdmin, logs: list[StoredLog]) -> dict[str, Uui
     return topic_ids
 
 
-async def _restore_log(admin: BackupAdmin, disk: Disk, log: StoredLog, topic_id: Uuid) -> bool:
+def _former_key(log: StoredLog) -> TopicIdPartition:
+    parsed = parse_stray_directory(log.directory)
+    assert parsed is not None
+    return TopicIdPartition(parsed[1], log.partition.partition)
+
+
+async def _apply_erasure(admin: BackupAdmin, log: StoredLog, topic_id: Uuid, erased_below: int) -> bool:
+    """Let an empty partition begin after the erased offsets, so that no later run can restore them.
+
+    Return False if the partition has such offsets. They are not deleted, because a producer may have written them.
+    """
+    key = log.partition
+    first, end = [(await admin.offsets_at([key], at))[key].offset for at in (EARLIEST, LATEST)]
+    if first < (before := min(end, erased_below)):
+        echo(
+            f"{key}: the offsets below {erased_below} were erased, but the partition has some; keep {log.directory}\n"
+            "  if an earlier run has restored them, erase them and repeat this command -> "
+            f"blumfeld topic delete-records {key.topic} -p {key.partition} --before {before}"
+        )
+        return False
+    if end < erased_below:
+        empty_batch = LogSurvey().closing_batches(erased_below, admin.cluster.clock.wall_ms())
+        await admin.restore_batches(key, topic_id, empty_batch, previous_end_offset=0, log_start_offset=erased_below)
+    return True
+
+
+async def _restore_log(admin: BackupAdmin, disk: Disk, log: StoredLog, topic_id: Uuid, erased_below: int) -> bool:
     """Restore one log, print the result, and return whether the partition has all of its records."""
     key = log.partition
     with open_stray(Path(disk.full_path(log.directory)), key) as stray:
+        stray.start_offset = max(stray.start_offset, erased_below)
         records, losses, warnings, has_holes = await send_committed(admin, stray, key, topic_id)
     if not stray.has_entry:
         warnings.append(

@@ -18,7 +18,7 @@ from broker.log.deletion.surplus import KEPT_MS
 from broker.log.opening.remains import intact_batches
 from broker.log.storage.steps import Batch
 from cluster.ids import TopicIdPartition, TopicPartition
-from cluster.seams import File
+from cluster.seams import Disk, File
 from cluster.storage import DELETED_SEGMENTS, read_optional_file
 from node.salvage.scratch_disk import ReadOnlyDisk
 
@@ -114,7 +114,7 @@ def read_owner(directory: Path) -> MetaProperties | None:
     return None
 
 
-def read_erasures(disk: ReadOnlyDisk) -> list[erasures.Erasure]:
+def read_erasures(disk: Disk) -> list[erasures.Erasure]:
     return erasures.parse_erasures(read_optional_file(disk, erasures.FILE, erasures.FILE_BYTES_MAX) or b"")
 
 

@@ -100,10 +100,11 @@ def _describe_metadata(disk: Disk) -> str:
     return f"of controller {identity.node_id}, {role} {', '.join(map(str, voters)) or 'no cluster yet'}"
 
 
-def copy_metadata(source: Disk, target: Disk, node_id: int) -> None:
+def copy_metadata(source: Disk, target: Disk, node_id: int) -> list[str]:
     """Copy the controller metadata in `source` to `target`, the directory of node `node_id`.
 
     The target's old metadata is renamed, and so are its logs if they belong to a separately bootstrapped cluster.
+    Return their new names.
     """
     if read_voter_identity(_metadata_disk(source)) is None:
         raise SalvageError("the first directory holds no metadata to copy")
@@ -113,15 +114,15 @@ def copy_metadata(source: Disk, target: Disk, node_id: int) -> None:
             f"controller, or, if there is none, delete {_metadata_disk(source).full_path(MARKER_FILE)} first"
         )
     owner = check_owner(target, cluster_id=None, node_id=node_id)
-    if owner is not None and (owner.founding_id or ZERO_UUID) != read_founding_id(_metadata_disk(source)):
-        reset_node(target)
-    _rename_metadata(target)
+    is_foreign = owner is not None and (owner.founding_id or ZERO_UUID) != read_founding_id(_metadata_disk(source))
+    renamed = reset_node(target) if is_foreign else _rename_metadata(target)
     target.mkdir(CONTROLLER_DIRECTORY)  # frees set-aside segments if the disk is full
     _metadata_disk(target).sync_parents()
     try:
         copy_voter(_metadata_disk(source), _metadata_disk(target), node_id)
     except StorageCorrupt as error:
         raise SalvageError(str(error)) from None
+    return renamed
 
 
 def reset_node(disk: Disk) -> list[str]:
