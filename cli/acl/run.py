@@ -79,8 +79,20 @@ async def remove(target: Target, filters: Sequence[AclFilter], style: str, *, dr
                     matches.update(result)
     _print(sorted(matches), style, "would be removed" if dry_run else "removed")
     fail_on_errors(_distinct(errors))
-    if not matches:
-        raise CommandFailed("there are no such entries -> list all entries: blumfeld acl list", EXIT_NOT_FOUND)
+    names = ", ".join(_unmatched_names(filters, matches))
+    if names or not matches:
+        cause = "there are no such entries" + (f" for {names}" if names else "")
+        raise CommandFailed(f"{cause} -> list all entries: blumfeld acl list", EXIT_NOT_FOUND)
+
+
+def _unmatched_names(filters: Sequence[AclFilter], matches: set[Acl]) -> list[str]:
+    """A misspelt principal or resource keeps its permissions, even if the command has removed those of others."""
+    used = [each for each in filters if any(map(each.matches, matches))]
+
+    def names(some: Sequence[AclFilter]) -> set[str]:
+        return {name for each in some for name in (each.principal, each.resource_name) if name is not None}
+
+    return sorted(map(one_line, names(filters) - names(used)))
 
 
 def _print(entries: Sequence[Acl], style: str, action: str = "") -> None:

@@ -33,6 +33,7 @@ from tools.backup.calls import BackupAdmin
 from tools.backup.folder import Folder
 from tools.backup.foreign_metadata import ForeignMetadata
 from tools.backup.manifest import BackupError, Manifest, user_partitions, user_topics, utc_text
+from tools.backup.patterns import describe_unmatched, unmatched
 from tools.backup.progress import Progress
 from tools.backup.replay_copy import is_ledger_denied
 from tools.backup.restore import ClusterRestore, Restore, RestoreOptions, some_of
@@ -77,6 +78,8 @@ async def backup(
     _echo_skipped(folder, manifest)
     if left_out:
         echo(f"left out: {some_of(left_out)}")
+    for pattern in unmatched(topics.patterns.excluded, {*left_out, REPLAY_LEDGER}):
+        echo(f"warning: {describe_unmatched('--exclude-topic', pattern, 'topic')}", err=True)
     if is_denied and (manifest.lacks_replays or foreign.omitted):
         echo(f"the backup lacks what replays may have sent -> grant Read and DescribeConfigs on {REPLAY_LEDGER}")
     if lost_runs:

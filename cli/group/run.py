@@ -154,6 +154,8 @@ async def seek(
             committed, new_offsets, {each for each, error in errors.items() if error is not None}
         )
     )
+    if not committed:
+        echo(f"warning: the group {one_line(name)} had no offsets -> if it is not new, check its name", err=True)
     if dry_run:
         echo("nothing was changed (--dry-run)", err=True)
     fail_on_errors([error for error in errors.values() if error is not None])
