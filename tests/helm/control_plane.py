@@ -1,4 +1,4 @@
-"""A real Kubernetes control plane on loopback, without a kubelet, which would change settings of the whole machine."""
+"""A real Kubernetes control plane on loopback."""
 
 import json
 import secrets
@@ -39,6 +39,17 @@ class ControlPlane:
         assert not check or done.returncode == 0, done.stdout + done.stderr
         return done
 
+    @contextmanager
+    def running(self, line):
+        with (
+            (self.directory / f"{line.split()[0]}.out").open("w") as log,
+            subprocess.Popen(line.split(), cwd=self.directory, stdout=log, stderr=log) as process,
+        ):
+            try:
+                yield
+            finally:
+                process.kill()
+
 
 @contextmanager
 def control_plane(directory):
@@ -58,9 +69,7 @@ def control_plane(directory):
     with ExitStack() as stack:
 
         def start(line):
-            log = stack.enter_context((directory / f"{line.split()[0]}.out").open("w"))
-            process = stack.enter_context(subprocess.Popen(line.split(), cwd=directory, stdout=log, stderr=log))
-            stack.callback(process.kill)
+            stack.enter_context(plane.running(line))
 
         start(
             "etcd --data-dir etcd --listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379"
@@ -69,14 +78,12 @@ def control_plane(directory):
             "kube-apiserver --etcd-servers http://127.0.0.1:2379 --bind-address 127.0.0.1 --advertise-address 127.0.0.1"
             " --endpoint-reconciler-type none --cert-dir certs --token-auth-file tokens.csv --authorization-mode RBAC"
             " --service-account-issuer test --service-account-key-file accounts.key"
-            " --service-account-signing-key-file accounts.key"
+            " --service-account-signing-key-file accounts.key --kubelet-preferred-address-types InternalIP"
         )
         # The controller manager exits unless the API server is healthy within 10 s.
         wait_for(lambda: plane.run("kubectl", "get", "--raw=/healthz", check=False).stdout or None, "API server", 300)
         common = "--kubeconfig config --secure-port 0 --leader-elect=false"
-        start(
-            f"kube-controller-manager {common} --controllers *,-node-lifecycle-controller --flex-volume-plugin-dir flex"
-        )
+        start(f"kube-controller-manager {common} --flex-volume-plugin-dir flex")
         start(f"kube-scheduler {common}")
         wait_for(lambda: plane.find("/api/v1/namespaces/default/serviceaccounts/default"), "controllers", 300)
         yield plane

@@ -1,156 +1,104 @@
-"""The chart in a real control plane, with real nodes as its pods. `make helm` runs this in its own namespaces."""
+"""The chart and the image on a real kubelet. `make helm` runs this in its own namespaces."""
 
-import json
-import os
 import re
-import signal
-import socket
 import ssl
 import subprocess
 import urllib.request
 from base64 import b64encode
-from contextlib import contextmanager
 
 import pytest
 
 from tests.e2e.harness import wait_for
-from tests.helm.control_plane import control_plane
-from tests.helm.pods import ROOT, Pods, shell
+from tests.helm.failures import Operator
+from tests.helm.kubelet import ROOT, is_ready, shell
 from tests.releases import LAST_RELEASE
-
-pytestmark = pytest.mark.skipif("HELM_TEST_NAMESPACES" not in os.environ, reason="run it with: make helm")
 
 PASSWORDS = {"node": 'a "node\'s" $(POD) \\ password', "admin": " an, admin's \\ $password", "alice": "tea at five\n"}
 
 
-@pytest.fixture(scope="module")
-def plane(tmp_path_factory):
-    assert [name for _, name in socket.if_nameindex() if name.startswith(("e", "w"))] == [], "not an empty namespace"
-    shell("ip link set lo up")
-    with control_plane(tmp_path_factory.mktemp("plane")) as plane:
-        yield plane
+@pytest.mark.parametrize("seed", range(3))
+def test_no_acknowledged_record_is_lost_or_duplicated_by_generated_failures(release, seed):
+    operator = Operator(release, seed)
+    steps = [operator.kill_containers, operator.kill_pods, operator.evict_two_pods, operator.scale, operator.scale]
+    steps += [operator.kill_a_container_during_an_upgrade]
+    operator.random.shuffle(steps)
+    release.upgrade(topics=[{"name": "orders", "partitions": 6}])
+    with release.load("orders"):
+        for step in steps:
+            print(step.__name__)
+            step()
+            operator.wait_until_healthy()
 
 
-@pytest.fixture(scope="module")
-def pods(plane, tmp_path_factory):
-    pods = Pods(plane, tmp_path_factory.mktemp("pods"), ["worker-a", "worker-b", "worker-c"])
-    yield pods
-    pods.close()
+def test_a_container_has_its_own_user_and_can_write_only_to_its_volumes(release):
+    release.upgrade(brokers={"count": 1}, controllers={"count": 1})
+    script = "id -u; touch /var/lib/blumfeld/file && echo volume; touch /etc/blumfeld/file"
+    done = release.kubectl("exec", "blumfeld-0", "--", "sh", "-c", script, check=False)
+    assert (done.stdout.split(), "Read-only file system" in done.stderr) == (["1000", "volume"], True)
 
 
-class Release:
-    """The release `blumfeld` in one namespace."""
-
-    def __init__(self, pods, namespace):
-        self.pods, self.namespace, self.values, self.command_pod = pods, namespace, {}, "blumfeld-0"
-
-    def kubectl(self, *arguments, **options):
-        return self.pods.plane.run("kubectl", "-n", self.namespace, *arguments, **options)
-
-    def helm(self, *arguments, **options):
-        return self.pods.plane.run("helm", "-n", self.namespace, *arguments, **options)
-
-    def upgrade(self, *options, check=True, chart=ROOT / "deploy/chart", **values):
-        self.values |= values
-        arguments = ("upgrade", "--install", "blumfeld", chart, "-f", "-", "--wait", "--timeout=10m")
-        return self.helm(*arguments, *options, text=json.dumps(self.values), check=check)
-
-    def secret(self, name, keys):
-        secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": keys}
-        self.kubectl("apply", "-f", "-", text=json.dumps(secret))
-
-    def command(self, line, *arguments):
-        """Return a command as the chart's notes give it."""
-        target = ("-F", "/dev/shm/admin.properties") if "auth" in self.values else ("-b", "localhost:9092")
-        return self.pods.last(self.command_pod).command("blumfeld", *line.split(), *target, "--timeout=60s", *arguments)
-
-    def run(self, line, *arguments, text=None, check=True):
-        done = subprocess.run(self.command(line, *arguments), input=text, capture_output=True, text=True)
-        assert not check or done.returncode == 0, done.stdout + done.stderr
-        return done.stdout + done.stderr
-
-    def records(self, topic):
-        return subprocess.check_output(self.command(f"consume {topic} --from beginning -e"), text=True)
-
-    @contextmanager
-    def load(self, topic):
-        """Write from outside the pods, and check at the end that nothing was lost or duplicated."""
-        servers = ",".join(f"blumfeld-{index}.blumfeld.{self.namespace}.svc:9092" for index in range(3))
-        line = f"blumfeld verify -t {topic} --duration 1h --rate 50 --timeout 60s -b {servers}"
-        variables = {"PATH": self.pods.path}
-        with subprocess.Popen(line.split(), env=variables, stdout=subprocess.PIPE, text=True) as verify:
-            try:
-                wait_for(lambda: self.records(topic) or None, "records", 120)
-                yield
-            finally:
-                verify.send_signal(signal.SIGINT)
-            print(report := verify.communicate()[0])
-        assert verify.returncode == 130, report
+def test_the_pods_are_spread_over_several_machines(release, request):
+    """These machines have no kubelet, so the pods are only scheduled."""
+    machines = {"worker-a", "worker-b", "worker-c"}
+    request.addfinalizer(lambda: release.kubectl("delete", "nodes", *machines))
+    for name in machines:
+        metadata = {"name": name, "labels": {"kubernetes.io/hostname": name, "pool": "several"}}
+        status = {"capacity": {"cpu": "16", "memory": "64Gi", "pods": "100"}}
+        release.node.plane.call("/api/v1/nodes", "POST", {"metadata": metadata, "status": status})
+    brokers = {"nodeSelector": {"pool": "several"}, "tolerations": [{"operator": "Exists"}]}
+    release.upgrade("--no-hooks", "--wait=hookOnly", brokers=brokers)
+    wait_for(lambda: {each["spec"].get("nodeName") for each in release.pods()} == machines or None, "the pods", 120)
 
 
-@pytest.fixture
-def release(pods):
-    namespace = f"test-{len(pods.plane.call('/api/v1/namespaces')['items'])}"
-    labels = {"pod-security.kubernetes.io/enforce": "restricted"}
-    pods.plane.call("/api/v1/namespaces", "POST", {"metadata": {"name": namespace, "labels": labels}})
-    release = Release(pods, namespace)
-    yield release
-    # The node ports of a service belong to all namespaces.
-    release.kubectl("delete", "statefulsets,deployments,jobs,services", "--all")
-    wait_for(lambda: not pods.running or None, "the pods have stopped", 120)
-    assert not [pod.directory for pod in pods.started if pod.namespace == namespace and "Traceback" in pod.log()]
-
-
-def test_a_cluster_is_upgraded_grown_and_shrunk_under_load(release, pods):
+def test_a_cluster_is_upgraded_grown_and_shrunk_under_load(release):
     release.upgrade(topics=[{"name": "orders", "partitions": 6, "configs": {"retention.bytes": 1 << 30}}])
     assert "1073741824" in release.run("topic describe orders --format json")
     with release.load("orders"):
-        pods.most_unready.clear()
-        before = pods.last("blumfeld-0")
+        release.node.most_unready.clear()
+        before = release.uid("blumfeld-0")
         release.upgrade(settings={"num.partitions": 5})
-        assert pods.last("blumfeld-0") is not before
-        assert pods.most_unready["blumfeld"] == 1
+        assert release.uid("blumfeld-0") != before
+        assert release.node.most_unready["blumfeld"] == 1
         assert re.search(r"num.partitions +all .* 5\n", release.run("cluster config num.partitions"))
 
-        before = pods.last("blumfeld-0")
+        before = release.uid("blumfeld-0")
         release.upgrade(brokers={"count": 4})
-        assert pods.last("blumfeld-0") is before
+        assert release.uid("blumfeld-0") == before
         release.run("cluster balance")
-        # Four pods run on three machines.
-        assert "share a machine" not in release.run("doctor", check=False)
 
         assert release.helm("rollback", "blumfeld", "2", check=False).returncode
-        assert "first run: blumfeld cluster drain 3" in pods.last("blumfeld-check").log()
+        assert "first run: blumfeld cluster drain 3" in release.log("blumfeld-check")
         # Helm leaves a refused rollback pending.
         release.helm("rollback", "blumfeld", "3")
         assert release.upgrade(brokers={"count": 3}, check=False).returncode
-        assert "first run: blumfeld cluster drain 3" in pods.last("blumfeld-check").log()
-        assert not pods.last("blumfeld-3").is_stopping
+        assert "first run: blumfeld cluster drain 3" in release.log("blumfeld-check")
+        assert is_ready(release.pod("blumfeld-3"))
         release.run("cluster drain 3")
         release.upgrade()
-        assert "unregistered broker 3" in pods.last("blumfeld-finish").log()
+        assert "unregistered broker 3" in release.log("blumfeld-finish")
         release.run("cluster status --wait")
 
 
-def test_an_upgrade_stops_no_pod_on_which_writes_depend(release, pods):
+def test_an_upgrade_stops_no_pod_on_which_writes_depend(release):
     release.upgrade(topics=[{"name": "orders", "partitions": 3}])
-    first, *others = (pods.last(f"blumfeld-{index}") for index in range(3))
+    before = [release.uid(f"blumfeld-{index}") for index in range(3)]
     assert release.upgrade(settings={"log.retention.hours": "3d"}, check=False).returncode
-    assert "settings: log.retention.hours" in pods.last("blumfeld-check").log()
+    assert "settings: log.retention.hours" in release.log("blumfeld-check")
     release.secret("users", PASSWORDS)
     assert release.upgrade("--set=auth.existingSecret=users", settings={}, check=False).returncode
-    assert "run helm uninstall and install again" in pods.last("blumfeld-check").log()
+    assert "run helm uninstall and install again" in release.log("blumfeld-check")
 
-    # The dead pod's address stays the first of the service, and no longer responds.
-    first.kill()
+    # The pod's address stays the first of the service, and no longer responds.
+    shell(f"nsenter --target {release.node.process_id(release.pod('blumfeld-0'))} --net ip link set eth0 down")
     release.command_pod = "blumfeld-1"
     wait_for(lambda: "broker 0 is down" in release.run("cluster status", check=False) or None, "the fencing", 120)
     release.upgrade("--wait=hookOnly", topics=[{"name": "added", "replicas": 2}])
-    assert "restarts no pod" in pods.last("blumfeld-check").log()
-    assert "created topic added" in pods.last("blumfeld-finish").log()
+    assert "restarts no pod" in release.log("blumfeld-check")
+    assert "created topic added" in release.log("blumfeld-finish")
     assert release.upgrade(settings={"log.retention.hours": 72}, check=False).returncode
-    assert "restarting pod 2 would stop writes" in pods.last("blumfeld-check").log()
-    assert not any(pod.is_stopping for pod in others)
+    assert "restarting pod 2 would stop writes" in release.log("blumfeld-check")
+    assert [release.uid(f"blumfeld-{index}") for index in range(3)] == before
+    assert not any("deletionTimestamp" in each["metadata"] for each in release.pods("blumfeld-2"))
     release.upgrade(jobs={"allowOutage": True})
     release.run("cluster status --wait")
 
@@ -163,7 +111,7 @@ def test_the_check_passes_before_the_installation_and_its_secrets_as_argo_cd_run
     release.kubectl("wait", "--for=condition=complete", "job/blumfeld-check", "--timeout=2m")
 
 
-def test_a_secured_cluster_with_its_own_controllers_serves_all_its_parts(release, pods, tmp_path):
+def test_a_secured_cluster_with_its_own_controllers_serves_all_its_parts(release, tmp_path):
     domain = f"{release.namespace}.svc"
     names = [f"{each}.{domain}" for each in ("blumfeld", "*.blumfeld", "*.blumfeld-controller", "blumfeld-registry")]
     new_key = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90"
@@ -203,7 +151,6 @@ def test_a_secured_cluster_with_its_own_controllers_serves_all_its_parts(release
         metrics={"enabled": True},
     )
     assert "partitions=7" in release.run("topic describe orders")
-    assert "share a machine" not in release.run("doctor", check=False)
     alice = login("alice", "tea at five")
     assert "no topics" in release.run("topic list", *alice)
     release.run("acl add --allow-principal alice --producer --topic orders")
@@ -213,33 +160,33 @@ def test_a_secured_cluster_with_its_own_controllers_serves_all_its_parts(release
 
     basic = "Basic " + b64encode(b"alice:tea at five").decode()
     assert get(f"https://blumfeld-registry.{domain}:8081/subjects", basic) == "[]"
-    console = f"http://{pods.last('blumfeld-console').address}:19080/api"
+    console = f"http://{release.address('blumfeld-console')}:19080/api"
     assert "orders" in get(f"{console}/topics", "Bearer a-token-for-the-console")
     assert "subjects" in get(f"{console}/subjects", "Bearer a-token-for-the-console")
     for pod in ("blumfeld-0", "blumfeld-controller-900"):
-        assert "blumfeld_node_ready 1" in get(f"http://{pods.last(pod).address}:9404/metrics")
+        assert "blumfeld_node_ready 1" in get(f"http://{release.address(pod)}:9404/metrics")
 
-    renewed, broker = issue_certificate(), (pods.last("blumfeld-1").address, 9092)
+    renewed, broker = issue_certificate(), (release.address("blumfeld-1"), 9092)
     wait_for(lambda: ssl.get_server_certificate(broker) == renewed or None, "the new certificate", 120)
 
     assert release.upgrade(controllers={"dedicated": False}, check=False).returncode
-    assert "restore controllers.dedicated" in pods.last("blumfeld-check").log()
+    assert "restore controllers.dedicated" in release.log("blumfeld-check")
     release.helm("uninstall", "blumfeld", "--wait")
     release.upgrade(controllers={"dedicated": True}, registry={}, console={})
     assert "kept" in release.records("orders")
 
 
-def test_pods_with_only_ipv6_addresses_serve_all_ports(release, pods):
+def test_pods_with_only_ipv6_addresses_serve_all_ports(release, request):
     def get(service, port, path):
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         with opener.open(f"http://{service}.{release.namespace}.svc:{port}{path}", timeout=60) as page:
             return page.read().decode()
 
-    pods.ipv6_namespaces.add(release.namespace)
+    release.node.use_ip_version(6)
+    request.addfinalizer(lambda: release.node.use_ip_version(4))
     parts = {part: {"enabled": True} for part in ("external", "registry", "restProxy", "metrics")}
     release.upgrade(topics=[{"name": "orders", "partitions": 3}], **parts)
-    addresses = subprocess.check_output(pods.last("blumfeld-0").command("ip", "address", "show", "eth0"), text=True)
-    assert "inet " not in addresses
+    assert all(":" in each["ip"] for each in release.pod("blumfeld-0")["status"]["podIPs"])
     with release.load("orders"):
         release.run("cluster status --wait")
     assert get("blumfeld-registry", 8081, "/subjects") == "[]"
@@ -247,45 +194,47 @@ def test_pods_with_only_ipv6_addresses_serve_all_ports(release, pods):
     assert "blumfeld_node_ready 1" in get("blumfeld-0.blumfeld", 9404, "/metrics")
 
 
-def test_one_node_grows_to_three_voters_and_an_upgrade_fixes_a_wrong_setting(release, pods):
+def test_one_node_grows_to_three_voters_and_an_upgrade_fixes_a_wrong_setting(release):
     one = {"brokers": {"count": 1}, "controllers": {"count": 1}}
     release.upgrade(**one)
     release.upgrade("--no-hooks", "--wait=hookOnly", settings={"num.partitions": "many"})
-    wait_for(lambda: "cannot start" in pods.last("blumfeld-0").log() or None, "the node refuses the setting", 120)
+    wait_for(lambda: "cannot start" in release.log("blumfeld-0") or None, "the node refuses the setting", 120)
     assert release.upgrade(settings={}, check=False).returncode
-    assert "the cluster cannot be checked" in pods.last("blumfeld-check").log()
+    assert "the cluster cannot be checked" in release.log("blumfeld-check")
     release.upgrade("--set=jobs.allowOutage=true")
-    assert "nothing was checked" in pods.last("blumfeld-check").log()
+    assert "nothing was checked" in release.log("blumfeld-check")
     release.upgrade(brokers={"count": 3}, controllers={"count": 3})
-    assert "added controller 2" in pods.last("blumfeld-finish").log()
+    assert "added controller 2" in release.log("blumfeld-finish")
     assert release.upgrade(**one, check=False).returncode
-    assert "first run: blumfeld quorum remove 2" in pods.last("blumfeld-check").log()
+    assert "first run: blumfeld quorum remove 2" in release.log("blumfeld-check")
 
 
-def test_the_manifest_updates_that_of_the_last_release_under_load(release, pods):
+def test_the_manifest_updates_that_of_the_last_release_under_load(release):
     def apply(text):
         release.kubectl("apply", "-f", "-", text=text)
         release.kubectl("rollout", "status", "statefulset/blumfeld", "--timeout=10m")
 
-    apply(subprocess.check_output(["git", "show", f"{LAST_RELEASE}:deploy/kubernetes.yaml"], cwd=ROOT, text=True))
+    released = subprocess.check_output(["git", "show", f"{LAST_RELEASE}:deploy/kubernetes.yaml"], cwd=ROOT, text=True)
+    apply(re.sub(r"image: .*", "image: blumfeld:released", released))
     release.run("topic create orders -p 3")
-    before = pods.last("blumfeld-0")
+    before = release.uid("blumfeld-0")
     with release.load("orders"):
         apply((ROOT / "deploy/kubernetes.yaml").read_text())
-    assert pods.last("blumfeld-0") is not before
+    assert release.uid("blumfeld-0") != before
     release.run("cluster status --wait")
 
 
-def test_the_chart_of_the_last_release_is_upgraded_under_load_with_its_values(release, pods, tmp_path):
+def test_the_chart_of_the_last_release_is_upgraded_under_load_with_its_values(release, tmp_path):
     shell(f"git -C {ROOT} archive {LAST_RELEASE} deploy/chart | tar -xC {tmp_path}")
-    release.upgrade(chart=tmp_path / "deploy/chart", topics=[{"name": "orders"}], console={"enabled": True})
+    values = {"image": {"tag": "released"}, "topics": [{"name": "orders"}], "console": {"enabled": True}}
+    release.upgrade(chart=tmp_path / "deploy/chart", **values)
     with release.load("orders"):
-        release.upgrade("--reuse-values")
-    assert pods.last("blumfeld-0").spec["metadata"]["labels"]["app.kubernetes.io/instance"] == "blumfeld"
+        release.upgrade("--reuse-values", image={"tag": "current"})
+    assert release.pod("blumfeld-0")["metadata"]["labels"]["app.kubernetes.io/instance"] == "blumfeld"
     release.run("cluster status --wait")
 
 
-def test_only_an_upgrade_that_leaves_the_pods_as_they_are_skips_the_check(release, pods):
+def test_only_an_upgrade_that_leaves_the_pods_as_they_are_skips_the_check(release):
     def skips_check(*options):
         jobs = release.upgrade("--dry-run=server", *options).stdout
         return re.findall(r'name: UNCHANGED\s+value: "(.+)"', jobs)[:1]
@@ -299,21 +248,21 @@ def test_only_an_upgrade_that_leaves_the_pods_as_they_are_skips_the_check(releas
     release.upgrade()
     hooks = release.helm("get", "hooks", "blumfeld").stdout.split("\n---\n")
     assert [re.search(r'UNCHANGED\s+value: "(.*)"', each)[1] for each in hooks if "pre-rollback" in each] == [""]
-    release.kubectl("set", "image", "statefulset/blumfeld", "blumfeld=edited")
+    release.kubectl("set", "image", "statefulset/blumfeld", "blumfeld=blumfeld:current")
     assert skips_check() == ["controllers"]
     # `helm upgrade --force-replace` would remove the annotation that this adds.
     release.kubectl("rollout", "restart", "statefulset/blumfeld-controller")
     assert skips_check() == []
 
 
-def test_volumes_are_enlarged_as_the_manual_says(release, pods):
+def test_volumes_are_enlarged_as_the_manual_says(release):
     release.upgrade(brokers={"count": 1}, controllers={"count": 1})
-    before, larger = pods.last("blumfeld-0"), {"count": 1, "storage": {"size": "50Gi"}}
+    before, larger = release.uid("blumfeld-0"), {"count": 1, "storage": {"size": "50Gi"}}
     assert "--cascade=orphan" in release.upgrade(brokers=larger, check=False).stderr
     # The volumes of this test have no storage class, so their claims cannot grow.
     release.kubectl("delete", "statefulset", "blumfeld", "--cascade=orphan")
     release.upgrade()
-    assert pods.last("blumfeld-0") is before
+    assert release.uid("blumfeld-0") == before
     assert (
         "50Gi" in release.kubectl("get", "statefulset", "blumfeld", "-o=jsonpath={.spec.volumeClaimTemplates}").stdout
     )
