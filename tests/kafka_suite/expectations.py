@@ -2,8 +2,8 @@
 
 import re
 import tomllib
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from pathlib import Path
 
@@ -30,7 +30,9 @@ class Expectation:
     reason: str
     patterns: tuple[str, ...]
     #: A regular expression that the failure must contain, so that another failure of the same test is noticed.
-    message: str = ""
+    message: str = field(default="", compare=False)
+    #: For tests that fail in different ways, the `message` of each pattern.
+    messages: Mapping[str, str] = field(default_factory=dict, compare=False)
     #: False if the tests are not started.
     run: bool = True
     #: For a difference, what each system does.
@@ -43,8 +45,11 @@ def parse_expectations(text: str) -> list[Expectation]:
     expectations = []
     for section, entries in tomllib.loads(text).items():
         for entry in entries:
-            patterns = tuple(entry.pop("tests").split())
-            entry.setdefault("run", section != Kind.NOT_STARTED)
+            patterns = (*entry.pop("tests", "").split(), *entry.get("messages", ()))
+            if entry.setdefault("run", section != Kind.NOT_STARTED):
+                for pattern in patterns:
+                    if not entry.get("messages", {}).get(pattern, entry.get("message")):
+                        raise ValueError(f"{pattern} has no message, so any failure would do -> name its failure")
             expectations.append(Expectation(Kind(section), patterns=patterns, **entry))
     return expectations
 
@@ -66,8 +71,9 @@ def assign(expectations: Sequence[Expectation], tests: Sequence[str]) -> dict[st
         for pattern in expectation.patterns:
             if not (matched := matching(pattern, tests)):
                 raise ValueError(f"no test matches {pattern}")
+            own = replace(expectation, message=expectation.messages.get(pattern, expectation.message))
             for test in matched:
-                if (earlier := assigned.setdefault(test, expectation)) is not expectation:
+                if (earlier := assigned.setdefault(test, own)) != expectation:
                     raise ValueError(f"{test} has two reasons: {earlier.reason!r} and {expectation.reason!r}")
     return assigned
 

@@ -2,7 +2,15 @@
 
 import pytest
 
-from tests.kafka_suite.expectations import Expectation, Kind, assign, matching, mismatch, parse_expectations
+from tests.kafka_suite.expectations import (
+    EXPECTATIONS_FILE,
+    Expectation,
+    Kind,
+    assign,
+    matching,
+    mismatch,
+    parse_expectations,
+)
 from tests.kafka_suite.results import Result, Status
 
 TESTS = (
@@ -35,6 +43,7 @@ def test_each_listed_test_gets_its_entry():
     failed, not_started = parse_expectations("""
         [[failed]]
         reason = "one"
+        message = "wrong"
         tests = "SendTest#testFlush SendTest#testCloseTwice"
         [[not-started]]
         reason = "two"
@@ -42,6 +51,24 @@ def test_each_listed_test_gets_its_entry():
     """)
     assert assign([failed, not_started], TESTS) == {TESTS[2]: failed, TESTS[4]: failed, TESTS[3]: not_started}
     assert (failed.run, not_started.run) == (True, False)
+
+
+def test_each_test_can_have_its_own_message():
+    entries = parse_expectations("""
+        [[failed]]
+        reason = "one"
+        messages = { "SendTest#testFlush" = "first", "SslSendTest" = "second" }
+    """)
+    assert {test: each.message for test, each in assign(entries, TESTS).items()} == {
+        TESTS[4]: "first",
+        TESTS[3]: "second",
+    }
+
+
+def test_every_expected_failure_needs_a_message():
+    assert parse_expectations(EXPECTATIONS_FILE.read_text())
+    with pytest.raises(ValueError, match="SendTest has no message"):
+        parse_expectations('[[timing]]\nreason = "one"\ntests = "SendTest"')
 
 
 def test_a_pattern_without_a_test_is_refused():
