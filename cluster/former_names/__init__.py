@@ -15,15 +15,23 @@ from importlib.util import find_spec
 from types import CodeType, FunctionType, ModuleType
 from typing import Any, Final
 
-from cluster.former_names.tables import MOVED, MOVED_PACKAGES, RENAMED, REPLACED_BY_PACKAGE
+from cluster.former_names.tables import (
+    MOVED,
+    MOVED_PACKAGES,
+    RENAMED,
+    REPLACED_BY_PACKAGE,
+    release_that_moved,
+    release_that_renamed,
+)
 
 #: "blumfeld." where the packages are installed, "" in a checkout.
 _PREFIX: Final = __name__.removesuffix("cluster.former_names")
 
 
-def _warn(former: str, current: str) -> None:
+def _warn(former: str, current: str, release: str) -> None:
     """Warn at the line that called this function's caller."""
-    warnings.warn(f"{former} has a new name: {current}", DeprecationWarning, stacklevel=3)
+    message = f"{former} has a new name: {current} (since {release}; the old name keeps working)"
+    warnings.warn(message, DeprecationWarning, stacklevel=3)
 
 
 # Modules
@@ -89,10 +97,11 @@ class _AliasLoader:
 
     def exec_module(self, module: ModuleType) -> None:
         former, current = module.__name__, self._real.name
+        release = release_that_moved(former.removeprefix(_PREFIX))
         if "." not in former:
-            _warn(f"the package {former!r}", "from blumfeld import ..." if former == "client" else current)
+            _warn(f"the package {former!r}", "from blumfeld import ..." if former == "client" else current, release)
         elif current != _PREFIX + former:  # the package has warned of a missing prefix
-            _warn(former, current)
+            _warn(former, current, release)
         real = import_module(current)
         if hasattr(real, "__path__"):
             # Use a proxy. With the real package, Python would search its path and load each submodule a second time.
@@ -133,6 +142,10 @@ def add_former_names(module_name: str) -> None:
         _add_to_class(module, getattr(module, class_name), names)
 
 
+def _release_of(module: ModuleType, former: str) -> str:
+    return release_that_renamed(module.__name__.removeprefix(_PREFIX), former)
+
+
 def _public_names(module: ModuleType) -> list[str]:
     """Return the names that `from module import *` binds."""
     return getattr(module, "__all__", None) or [name for name in vars(module) if not name.startswith("_")]
@@ -148,7 +161,7 @@ def _forward_to(package: str, current: str) -> Callable[[str], Any]:
         if name.startswith("__") or find_spec(f"{package}.{name}") is not None:
             raise AttributeError(f"module {package!r} has no attribute {name!r}")
         value = getattr(import_module(current), name)
-        _warn(f"{package}.{name}", f"{current}.{name}")
+        _warn(f"{package}.{name}", f"{current}.{name}", release_that_moved(package.removeprefix(_PREFIX)))
         return value
 
     return attribute
@@ -162,7 +175,7 @@ def _look_up_in(module: ModuleType, names: dict[str, str]) -> Callable[[str], An
             return [*(current for current in vars(module) if not current.startswith("_")), *names]
         if name not in names:
             raise AttributeError(f"module {module.__name__!r} has no attribute {name!r}")
-        _warn(f"{module.__name__}.{name}", names[name])
+        _warn(f"{module.__name__}.{name}", names[name], _release_of(module, name))
         return getattr(module, names[name])
 
     return attribute
@@ -174,7 +187,8 @@ def _add_to_class(module: ModuleType, owner: Any, names: dict[str, str]) -> None
         class_name, _, attribute = current.rpartition(".")
         # Without a class in its current name, a method has become a function of the module.
         definition = getattr(owner if class_name else module, attribute, None)
-        setattr(owner, former, _class_alias(f"{owner.__name__}.{former}", current, definition))
+        name = f"{owner.__name__}.{former}"
+        setattr(owner, former, _class_alias(name, current, definition, _release_of(module, name)))
         if class_name and definition is not None:
             overridable[former] = attribute
 
@@ -183,14 +197,15 @@ def _add_to_class(module: ModuleType, owner: Any, names: dict[str, str]) -> None
         super(owner, subclass).__init_subclass__(**kwargs)
         for former, current in overridable.items():
             if former in vars(subclass) and current not in vars(subclass):
-                _warn(f"{owner.__name__}.{former}", names[former])
+                name = f"{owner.__name__}.{former}"
+                _warn(name, names[former], _release_of(module, name))
                 setattr(subclass, current, vars(subclass)[former])
 
     if overridable:
         owner.__init_subclass__ = classmethod(init_subclass)
 
 
-def _class_alias(former: str, current: str, definition: Any) -> Any:
+def _class_alias(former: str, current: str, definition: Any, release: str) -> Any:
     """Return a method or property that warns. `definition` is None for an attribute that only instances have.
 
     The alias uses the class's own definition, so an override under the former name can call it through `super()`.
@@ -198,15 +213,15 @@ def _class_alias(former: str, current: str, definition: Any) -> Any:
     attribute = current.rpartition(".")[2]
 
     def call(*args: Any, **kwargs: Any) -> Any:
-        _warn(former, current)
+        _warn(former, current, release)
         return definition(*args, **kwargs)
 
     def read(instance: Any) -> Any:
-        _warn(former, current)
+        _warn(former, current, release)
         return definition.__get__(instance) if hasattr(definition, "__get__") else getattr(instance, attribute)
 
     def write(instance: Any, value: Any) -> None:
-        _warn(former, current)
+        _warn(former, current, release)
         setattr(instance, attribute, value)
 
     return wraps(definition)(call) if isinstance(definition, FunctionType) else property(read, write)

@@ -71,7 +71,9 @@ assert not timer.is_present
 class Lenient(PollTimer): overdue_ms = 1
 """
     done = subprocess.run([sys.executable, "-P", "-c", program], capture_output=True, text=True, check=True)
-    assert [line.replace(" DeprecationWarning:", "") for line in done.stderr.splitlines() if line[0] != " "] == [
+    lines = [line.replace(" DeprecationWarning:", "") for line in done.stderr.splitlines() if line[0] != " "]
+    assert all(line.endswith(" (since 0.3.0; the old name keeps working)") for line in lines)
+    assert [line.partition(" (since")[0] for line in lines] == [
         "<string>:2: client.retry has a new name: client.network.retry",
         "<string>:3: client.producer.Producer has a new name: client.producer.producer.Producer",
         "<string>:4: client.group.poll_timer.Attendance has a new name: PollTimer",

@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from cluster.former_names.tables import MOVED, MOVED_PACKAGES
+from cluster.former_names import current_name
+from cluster.former_names.tables import MOVED, MOVED_PACKAGES, release_that_moved
 from tests.released_paths import RELEASES, REMOVED, modules_of, unimportable
 
 ROOT = Path(__file__).parents[4]
@@ -25,6 +26,16 @@ def test_every_module_of_a_release_can_be_imported(release):
         pytest.skip(f"this checkout does not have commit {release}")
     assert len(modules) > 100
     assert unimportable(modules) == modules & REMOVED
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("before", "commit", "release"), [("8479bed", "7c1be59", "0.7.0"), ("7c1be59", "7130bec7", "0.8.0")]
+)
+def test_a_warning_names_the_release_that_moved_the_module(before, commit, release):
+    if None in (old := modules_of(before), new := modules_of(commit)):
+        pytest.skip(f"this checkout does not have commit {before}")
+    assert {release_that_moved(each) for each in old - new if current_name(each) != each} == {release}
 
 
 def test_no_former_name_hides_a_module():
