@@ -91,7 +91,8 @@ _MAIN_E2E = _in(
     test_format8.py test_second_start.py test_client_applications.py test_rest_proxy.py test_logins.py test_acls.py
     test_generated_pytest_runs.py test_default_cluster.py test_testing_page.py test_quiet_logs.py
     test_violations.py test_injected_failures.py::test_default_consumers_move_to_the_new_leader[cut-elsewhere]
-    test_generated_stubs.py test_first_pages.py test_harness.py test_copies.py::test_every_command_is_compared_or_has_a_reason
+    test_generated_stubs.py test_first_pages.py test_harness.py
+    test_copies.py::test_every_command_is_compared_or_has_a_reason
     test_copies.py::test_a_copy_answers_like_its_source[0-by_backup]""",
 )
 _TOOLS_E2E = _in(

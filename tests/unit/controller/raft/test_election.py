@@ -2,7 +2,16 @@
 
 import pytest
 
-from cluster.rpc.raft_pb2 import Message, NextNodeIdx, PreVote, PreVoteResponse, RequestVote, ResponseVote, TimeoutNow
+from cluster.rpc.raft_pb2 import (
+    AppendEntries,
+    Message,
+    NextNodeIdx,
+    PreVote,
+    PreVoteResponse,
+    RequestVote,
+    ResponseVote,
+    TimeoutNow,
+)
 from controller.raft.journal import VoterMembership
 from controller.raft.settings import RaftSettings
 from controller.raft.voter import TransferLeadership
@@ -234,6 +243,55 @@ def test_a_pre_vote_is_refused_to_a_shorter_log_and_to_a_lower_term() -> None:
         rig.inject(asker, requested, Message(pre_vote=query))
     rig.run(1)
     assert [response.granted for response in responses[:4]] == [False, False, False, True]
+
+
+@pytest.mark.parametrize(
+    ("terms", "entries", "is_granted"), [(0, -1, False), (-1, 9, False), (0, 0, True), (1, -1, True)]
+)
+def test_a_vote_is_granted_only_to_a_log_that_is_at_least_as_up_to_date(terms, entries, is_granted) -> None:
+    rig = Rig(13)
+    rig.propose(rig.elect(), b"x")
+    rig.run(300)
+    asker, requested = rig.followers()
+    journal = rig.voter(requested)._journal
+    term, last = journal.term + 2, journal.last
+    request = RequestVote(term=term, last_log_index=last.index + entries, last_log_term=last.term + terms)
+    rig.inject(asker, requested, Message(request_vote=request))
+    rig.run(1)
+    assert (journal.term, journal.voted_for) == (term, asker if is_granted else None)
+
+
+def test_a_candidate_follows_the_leader_of_its_term() -> None:
+    rig = Rig(7)
+    rig.drop = lambda _source, _target, message: message.HasField("response_vote")
+    assert rig.run(5_000, lambda: any(node.voter._raft.is_candidate() for node in rig.nodes.values()))
+    candidate = next(node_id for node_id, node in rig.nodes.items() if node.voter._raft.is_candidate())
+    raft, leader = rig.voter(candidate)._raft, candidate % 3 + 1
+    term, last = raft.term(), rig.voter(candidate)._journal.last
+    heartbeat = AppendEntries(term=term, prev_log_index=last.index, prev_log_term=last.term)
+    rig.inject(leader, candidate, Message(append_entries=heartbeat))
+    assert rig.run(20, lambda: not raft.is_candidate())
+    assert (raft.term(), raft.leader_id()) == (term, leader)
+
+
+def test_an_entry_of_an_earlier_term_is_committed_only_with_one_of_the_current_term() -> None:
+    """Figure 8 of the Raft paper: a later leader could still overwrite an earlier entry that a majority has."""
+    rig = Rig(11)
+    leader = rig.elect()
+    follower = rig.followers()[0]
+    rig.drop = lambda source, _, message: message.HasField("append_entries" if source == leader else "pre_vote")
+    rig.propose(leader, b"x")
+    rig.run(20)
+    earlier = rig.voter(leader)._journal.last
+    rig.crash(leader)
+    rig.start(leader)
+    voter = rig.voter(leader)
+    assert rig.run(5_000, lambda: voter.role.is_leader)
+    for index, commands in ((earlier.index, []), (earlier.index + 1, [b"x"])):
+        response = NextNodeIdx(term=voter.role.term, next_index=index + 1, success=True)
+        rig.inject(follower, leader, Message(next_node_idx=response))
+        rig.run(20)
+        assert rig.commands(leader) == commands
 
 
 def test_an_observer_grants_no_vote() -> None:
