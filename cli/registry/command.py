@@ -1,7 +1,5 @@
 """`blumfeld registry`: serves a schema registry for any cluster."""
 
-import socket
-
 import click
 
 from cli.nodes.errors import reporting_errors
@@ -51,12 +49,10 @@ def registry(
       blumfeld registry -b kafka:9092
     """
     from cli import failures
+    from cli.http_servers import announce, open_listener
     from cluster.config.tls import CertificateStores, Store
     from node.registry.server import serve, tls_context
     from node.registry.settings import RegistrySettings
-    from node.runtime.logs import set_up_logging
-    from node.runtime.processes import raise_open_file_limit
-    from testkit.local.on_demand import listen
     from tools.http.web_pages import WebPageGuard
 
     store = Store(key="--key-store", path=key_store)
@@ -73,9 +69,6 @@ def registry(
         settings.needs_login(host)
         if certificate:
             tls_context(certificate)
-        listener = listen(host, port, port) if descriptor is None else socket.socket(fileno=descriptor)
-    address = f"{f'[{host}]' if ':' in host else host}:{listener.getsockname()[1]}"
-    click.echo(f"schema registry: {'https' if key_store else 'http'}://{address}")
-    set_up_logging("registry")
-    raise_open_file_limit()
+        listener = open_listener(host, port, descriptor)
+    announce("schema registry", "registry", host, listener, has_tls=bool(key_store))
     failures.run(serve(listener, settings))

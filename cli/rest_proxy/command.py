@@ -1,6 +1,5 @@
 """`blumfeld rest-proxy`: serves records over HTTP for any cluster."""
 
-import socket
 from dataclasses import replace
 
 import click
@@ -65,10 +64,8 @@ def rest_proxy(
       curl localhost:8082/topics/orders/records -d '{"id": 1}'
     """
     from cli import failures
+    from cli.http_servers import announce, open_listener
     from cluster.config.tls import CertificateStores, Store
-    from node.runtime.logs import set_up_logging
-    from node.runtime.processes import raise_open_file_limit
-    from testkit.local.on_demand import listen
     from tools.http.web_pages import WebPageGuard
     from tools.rest.server import certificate_of, serve
     from tools.rest.settings import RestSettings
@@ -85,9 +82,6 @@ def rest_proxy(
         )
         settings.check(host)
         certificate_of(settings)
-        listener = listen(host, port, port) if descriptor is None else socket.socket(fileno=descriptor)
-    address = f"{f'[{host}]' if ':' in host else host}:{listener.getsockname()[1]}"
-    click.echo(f"REST proxy: {'https' if key_store else 'http'}://{address}")
-    set_up_logging("rest-proxy")
-    raise_open_file_limit()
+        listener = open_listener(host, port, descriptor)
+    announce("REST proxy", "rest-proxy", host, listener, has_tls=bool(key_store))
     failures.run(serve(listener, settings))

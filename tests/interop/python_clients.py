@@ -187,17 +187,7 @@ class KafkaPython(Client):
             while missing:
                 message = next(consumer)
                 missing -= 1
-                fetched.append(
-                    Fetched(
-                        topic=message.topic,
-                        partition=message.partition,
-                        offset=message.offset,
-                        timestamp_ms=message.timestamp,
-                        key=message.key,
-                        value=message.value,
-                        headers=tuple(message.headers),
-                    )
-                )
+                fetched.append(_fetched(message))
             return fetched
         finally:
             consumer.close()
@@ -265,20 +255,23 @@ class Aiokafka(Client):
             while missing:
                 message = await asyncio.wait_for(consumer.getone(), TIMEOUT_S)
                 missing -= 1
-                fetched.append(
-                    Fetched(
-                        topic=message.topic,
-                        partition=message.partition,
-                        offset=message.offset,
-                        timestamp_ms=message.timestamp,
-                        key=message.key,
-                        value=message.value,
-                        headers=tuple(message.headers),
-                    )
-                )
+                fetched.append(_fetched(message))
             return fetched
         finally:
             await consumer.stop()
 
     def _settings(self, bootstrap: str) -> dict[str, Any]:
         return {"bootstrap_servers": bootstrap.split(","), **logins.aiokafka(self.login)}
+
+
+def _fetched(message: Any) -> Fetched:
+    """Convert a record of kafka-python or aiokafka."""
+    return Fetched(
+        topic=message.topic,
+        partition=message.partition,
+        offset=message.offset,
+        timestamp_ms=message.timestamp,
+        key=message.key,
+        value=message.value,
+        headers=tuple(message.headers),
+    )

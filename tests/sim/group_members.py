@@ -184,10 +184,12 @@ class ProtocolObserver:
         )
 
 
-class _ObservedClassic(ClassicMembership):
-    def __init__(self, settings: MembershipSettings, protocol_observer: ProtocolObserver) -> None:
-        super().__init__(settings)
-        self._protocol_observer = protocol_observer
+class _Observed:
+    """Shows a membership's requests and responses to an observer, which is the constructor's last argument."""
+
+    def __init__(self, *arguments) -> None:
+        *own, self._protocol_observer = arguments
+        super().__init__(*own)
 
     def next_request(self, now_ms: int) -> GroupRequest | None:
         request = super().next_request(now_ms)
@@ -204,24 +206,12 @@ class _ObservedClassic(ClassicMembership):
         return request
 
 
-class _ObservedReconciled(ConsumerProtocolMembership):
-    def __init__(self, settings: MembershipSettings, member_id: str, protocol_observer: ProtocolObserver) -> None:
-        super().__init__(settings, member_id)
-        self._protocol_observer = protocol_observer
+class _ObservedClassic(_Observed, ClassicMembership):
+    pass
 
-    def next_request(self, now_ms: int) -> GroupRequest | None:
-        request = super().next_request(now_ms)
-        self._protocol_observer.on_request(request, self.owned)
-        return request
 
-    def on_response(self, response: Response | KafkaError, now_ms: int) -> bool:
-        self._protocol_observer.on_response(response)
-        return super().on_response(response, now_ms)
-
-    def leave(self) -> GroupRequest | None:
-        request = super().leave()
-        self._protocol_observer.on_request(request, ())
-        return request
+class _ObservedReconciled(_Observed, ConsumerProtocolMembership):
+    pass
 
 
 class Member:

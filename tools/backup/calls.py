@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar
 
 from client.admin.admin import Admin, ResourceType
 from client.admin.cluster import DamagedOffsets
@@ -24,8 +24,10 @@ from cluster.wire.messages.backup import (
     ExportMetadataRequest,
     HoldCommitsRequest,
     RestoreBatchesRequest,
+    RestoreBatchesResponse,
     RestoreMetadataRequest,
     RestoreRemoteLogRequest,
+    RestoreRemoteLogResponse,
 )
 from cluster.wire.messages.configs import DescribeConfigsRequest, DescribeConfigsResource, ListConfigResourcesRequest
 from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData
@@ -33,8 +35,11 @@ from cluster.wire.messages.log_dirs import DescribeLogDirsRequest
 from cluster.wire.messages.offsets import OffsetFetchRequest, OffsetFetchRequestGroup
 from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from cluster.wire.messages.share_groups import DescribeShareGroupOffsetsRequest, ShareOffsetsQuery
+from cluster.wire.schema import Request
 from tools.backup.folder import CHUNK_BYTES
 from tools.backup.manifest import BackupError, GroupOffsets
+
+WrittenT = TypeVar("WrittenT", RestoreBatchesResponse, RestoreRemoteLogResponse)
 
 GROUPS_PER_PAGE: Final = 500
 _LAST_FETCH_VERSION_WITH_NAMES: Final = 9
@@ -421,14 +426,7 @@ class BackupAdmin(Admin):
             records=batches,
             is_mirror=is_mirror,
         )
-
-        async def attempt() -> None:
-            connection, _ = await self._cluster.leader_connection(key, deadline)
-            response = await connection.call(request, timeout_ms=self._request_timeout_ms(deadline))
-            if response.error_code:
-                raise failure(response.error_code, f"{key.topic}/{key.partition}", response.error_message)
-
-        await self._cluster.retrying(attempt, deadline, _WRITE_RETRIABLE)
+        await self._write_at_leader(key, request, deadline)
 
     async def check_remote_log(self, node_id: int, manifest: str) -> None:
         """Check that a broker finds `manifest` in its object store."""
@@ -447,7 +445,9 @@ class BackupAdmin(Admin):
             manifest=manifest,
             end_offset=end_offset,
         )
+        await self._write_at_leader(key, request, deadline)
 
+    async def _write_at_leader(self, key: TopicPartition, request: Request[WrittenT], deadline: Deadline) -> None:
         async def attempt() -> None:
             connection, _ = await self._cluster.leader_connection(key, deadline)
             response = await connection.call(request, timeout_ms=self._request_timeout_ms(deadline))
