@@ -14,9 +14,9 @@ from cluster.metadata.commands import (
     ReplaceConfigs,
 )
 from cluster.metadata.records import NO_LEADER, ResourceType
-from cluster.metadata.releases import V0_7
+from cluster.metadata.releases import CURRENT, V0_7
 from cluster.metadata.results import AlteredConfigs, ConfigsAltered
-from controller.config_rules import validate
+from controller.config_rules import KEYS_BY_RESOURCE_TYPE, key_definition, validate
 from tests.unit.controller.world import World
 
 SET, DELETE, APPEND, SUBTRACT = ConfigOperation
@@ -200,6 +200,13 @@ def test_groups_and_client_metrics_have_configurations_whether_they_exist_or_not
         assert _run(world, _steps("x", change, kind=kind)).error_code is ErrorCode.INVALID_CONFIG
     _run(world, _steps("readers", _change("consumer.session.timeout.ms", DELETE), kind=group))
     assert (group, "readers") not in world.image.configs
+
+
+@pytest.mark.parametrize("kind", [ResourceType.TOPIC, ResourceType.GROUP])
+def test_a_cluster_of_this_release_accepts_every_key(kind: ResourceType) -> None:
+    """If this fails for a new key, give the key's release a higher `rules` in cluster/metadata/releases.py."""
+    keys = KEYS_BY_RESOURCE_TYPE[kind]
+    assert [key_definition(CURRENT.rules, kind, name) for name in keys] == list(keys.values())
 
 
 def test_an_unknown_topic_is_rejected() -> None:
