@@ -23,6 +23,7 @@ SOURCES := $(shell find $(PACKAGES) -name '*.py' -o -name '*.[ch]' -o -path '*/s
 MEASURED := $(if $(COMPILED),$(COMPILED_BUILD),$(DEFAULT_BUILD))
 MEASURE  := BENCH_COMMAND=$(abspath $(MEASURED))/bin/blumfeld $(BIN)/python
 WITH_HELM := PATH="$$PATH:$(abspath $(HELM))/bin"
+WITH_KUBERNETES := PATH="$(subst $() ,:,$(abspath $(BIN) $(addprefix $(KUBERNETES)/,bin debian/usr/bin debian/usr/sbin))):$$PATH"
 NEEDS_MICROMAMBA = command -v micromamba >/dev/null || { echo "install micromamba, which fetches the programs for $(@D)"; exit 1; }
 # Runs the pieces of tests/levels.py with the given names or levels.
 RUN      := $(BIN)/python -m tests.run_levels
@@ -174,10 +175,12 @@ compose: $(VENV)/development
 chart: $(VENV)/development $(HELM)/ready
 	$(WITH_HELM) $(BIN)/pytest tests/helm/test_chart.py
 
-## install, upgrade and resize the chart in a real API server (Linux, micromamba); PICK=secured
-helm: $(VENV)/development $(DEFAULT_BUILD)/ready $(KUBERNETES)/ready
-	PATH="$(abspath $(DEFAULT_BUILD))/bin:$(abspath $(KUBERNETES))/bin:$$PATH" HELM_TEST_NAMESPACES=1 PYTEST_ADDOPTS='-o faulthandler_timeout=2700' \
-		unshare --map-root-user --net --mount $(BIN)/pytest -rP --basetemp=build/helm-test $(if $(PICK),-k '$(PICK)') tests/helm/test_cluster.py
+## run the chart on a rootless kubelet, with failures (root on Debian, micromamba); PICK=secured
+helm: $(VENV)/development $(KUBERNETES)/ready
+	IMAGE_PYTHON=$$(command -v $(or $(IMAGE_PYTHON),$(BIN)/python)) && \
+		$(WITH_KUBERNETES) tests/helm/build-images.sh $(KUBERNETES)/images.tar "$$IMAGE_PYTHON"
+	$(WITH_KUBERNETES) HELM_TEST_IMAGES=$(abspath $(KUBERNETES))/images.tar $(BIN)/python -m tests.helm.namespaces build/helm-test \
+		-rPs -o faulthandler_timeout=2700 $(if $(PICK),-k '$(PICK)') tests/helm/test_cluster.py
 
 ### Simulation
 .PHONY: sim new-seeds new-outages mutants entered
@@ -368,9 +371,13 @@ $(HELM)/ready:
 	@command -v helm >/dev/null || { $(NEEDS_MICROMAMBA); micromamba create -y -q -p $(abspath $(HELM)) -c conda-forge kubernetes-helm; }
 	@mkdir -p $(HELM) && touch $@
 
-$(KUBERNETES)/ready:
+# Debian's packages are only unpacked, so that no service is installed.
+$(KUBERNETES)/ready: tests/helm/build-images.sh
 	@$(NEEDS_MICROMAMBA)
-	@micromamba create -y -q -p $(abspath $(KUBERNETES)) -c conda-forge kubernetes-server kubernetes-client etcd 'kubernetes-helm>=4'
+	@rm -rf $(@D)
+	@micromamba create -y -q -p $(abspath $(@D)) -c conda-forge kubernetes-node kubernetes-server kubernetes-client etcd 'kubernetes-helm>=4'
+	@cd $(@D) && apt-get update -qq && apt-get download -qq containerd containernetworking-plugins docker.io runc && \
+		for package in *.deb; do dpkg -x $$package debian && rm $$package || exit 1; done
 	@touch $@
 
 $(NEWEST_PYTHON)/ready: pyproject.toml constraints.txt | $(VENV)/development
