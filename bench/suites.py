@@ -15,6 +15,7 @@ from xml.etree import ElementTree
 import clusters
 import toolchain
 
+from blumfeld.testing import local_cluster
 from testkit.local.readiness import brokers_seen_by
 from testkit.temporary.defaults import DELAY, SINGLE_PARTITION_DELAY, TEST_SETTINGS
 
@@ -22,9 +23,11 @@ KINDS = {
     "classic": "classic group",
     "consumer": "`group.protocol=consumer`",
     "clean": "classic group, `blumfeld_clean`",
+    "secure": "classic group, `secure=True` with a new user",
     "queue": "share group, `blumfeld_queue`",
 }
 _TIMEOUT_S = 600
+_STARTS = 9
 #: The tests' topics have one partition, so the other clusters get the delay that Blumfeld has for those.
 _DELAY_MS = TEST_SETTINGS[SINGLE_PARTITION_DELAY]
 #: The mock cluster has no admin API, and creates a topic at its first use.
@@ -102,10 +105,26 @@ def measure(name: str, kind: str) -> str:
     return f"{whole_s:.0f} s ({median(times):.2f} s)"
 
 
+def compare_startups() -> str:
+    """Start plain and secured clusters in turn, and return their median times."""
+    times: dict[bool, list[float]] = {False: [], True: []}
+    for secure in (False, True) * _STARTS:
+        started = time.monotonic()
+        with local_cluster(secure=secure):
+            times[secure].append(time.monotonic() - started)
+    plain, secured = map(median, times.values())
+    return f"Startup of three nodes (median of {_STARTS}): plain {plain:.2f} s, `secure=True` {secured:.2f} s"
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--only", choices=CLUSTERS, nargs="+", default=list(CLUSTERS))
-    names = parser.parse_args().only
+    parser.add_argument("--startup", action="store_true", help="only compare the startup of plain and secured clusters")
+    options = parser.parse_args()
+    names = options.only
+    if options.startup:
+        print(compare_startups())
+        return
     if "kafka" in names:
         try:
             toolchain.provide_kafka()
@@ -119,6 +138,8 @@ def main() -> None:
         print(f"measuring: {label} ...", file=sys.stderr)
         rows.append([label, *(measure(name, kind) for name in names)])
     print("\n".join(f"| {' | '.join(row)} |" for row in rows))
+    if "blumfeld" in names:
+        print(f"\n{compare_startups()}")
 
 
 if __name__ == "__main__":

@@ -14,12 +14,13 @@ import pytest
 
 if TYPE_CHECKING:
     from blumfeld.testing import Cluster
+    from testkit.temporary.secured import SecuredCluster
 
 _NODES = 3
 _CLUSTER_FIXTURES = ("blumfeld_cluster", "_blumfeld_default_cluster")
 _MARKER = """\
-blumfeld(nodes=3, settings={}, partitions=1, faults=False): the node count, server.properties settings and fault \
-proxy of blumfeld_cluster, and the partition count of blumfeld_topic and blumfeld_queue"""
+blumfeld(nodes=3, settings={}, partitions=1, faults=False, secure=False): the node count, server.properties \
+settings, fault proxy and security of blumfeld_cluster, and the partition count of blumfeld_topic and blumfeld_queue"""
 #: Kafka's maximum topic name length, minus the random suffix that makes the name unique.
 _NAME_LENGTH_MAX = 249 - 9
 #: Maximum number of lines in a section of a test's failure report.
@@ -29,21 +30,23 @@ _SECTION_LINES_MAX = 50
 class _ClusterSpec:
     """The node count and settings that a marker requests."""
 
-    def __init__(self, nodes: int, settings: dict[str, str], faults: bool = False) -> None:
+    def __init__(self, nodes: int, settings: dict[str, str], faults: bool, secure: bool) -> None:
         self.nodes = nodes
         self.settings = settings
         self.faults = faults
+        self.secure = secure
 
     def __repr__(self) -> str:
         words = [f"nodes={self.nodes}", *(f"{key}={value}" for key, value in self.settings.items())]
-        return " ".join([*words, "faults"] if self.faults else words)
+        return " ".join([*words, *["faults"] * bool(self.faults), *["secure"] * self.secure])
 
 
 class _Run:
     """The state of one run of pytest."""
 
-    def __init__(self, settings: dict[str, str]) -> None:
+    def __init__(self, settings: dict[str, str], *, is_secure: bool) -> None:
         self.project_settings = settings
+        self.is_project_secure = is_secure
         self.clusters: list[Cluster] = []
         self.specs: dict[str, _ClusterSpec] = {}
         #: What the present test asks for, and what `blumfeld_cluster` was set up with. None is the default cluster.
@@ -54,6 +57,9 @@ class _Run:
         self.finishers: dict[str, Callable[[], None]] = {}
         #: Whether a cluster could not be healed.
         self.is_broken = False
+
+    def secured_clusters(self) -> list["SecuredCluster"]:
+        return [each._secured for each in self.clusters if each._secured is not None]
 
     def finish(self, *fixtures: str) -> None:
         for name in fixtures:
@@ -74,6 +80,7 @@ def pytest_addoption(parser: "pytest.Parser") -> None:
         help="Use this existing cluster. Tests that inject faults or configure nodes are skipped.",
     )
     parser.addini("blumfeld_settings", "KEY=VALUE lines for the server.properties of all test clusters", "linelist")
+    parser.addini("blumfeld_secure", "Give all test clusters TLS, authentication and ACLs", "bool", default=False)
 
 
 def pytest_configure(config: "pytest.Config") -> None:
@@ -81,7 +88,7 @@ def pytest_configure(config: "pytest.Config") -> None:
     if external and not all(re.fullmatch(r".+:\d+", address) for address in external.split(",")):
         raise pytest.UsageError(f"--blumfeld-bootstrap={external}: expected a comma-separated list of HOST:PORT")
     config.addinivalue_line("markers", _MARKER)
-    _runs[config] = _Run(_project_settings(config))
+    _runs[config] = _Run(_project_settings(config), is_secure=config.getini("blumfeld_secure") and not external)
 
 
 def pytest_unconfigure(config: "pytest.Config") -> None:
@@ -118,21 +125,42 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
         run.finish(*_CLUSTER_FIXTURES)
     elif may_reuse and run.wanted is not run.provided:
         run.finish("blumfeld_cluster")
+    for secured in run.secured_clusters():
+        secured.forget_denials()
 
 
-@pytest.hookimpl(tryfirst=True)
-def pytest_fixture_setup(fixturedef: "pytest.FixtureDef[Any]", request: Any) -> None:
-    if fixturedef.argname in _CLUSTER_FIXTURES and fixturedef.func.__module__ == __name__:
-        _runs[request.config].finishers[fixturedef.argname] = lambda: fixturedef.finish(request)
+@pytest.hookimpl(hookwrapper=True)
+def pytest_fixture_setup(fixturedef: "pytest.FixtureDef[Any]", request: Any) -> Generator[None, Any, None]:
+    """Keep the users and ACLs of a fixture that serves several tests, until that fixture is torn down."""
+    run = _runs[request.config]
+    is_ours = fixturedef.argname in _CLUSTER_FIXTURES and fixturedef.func.__module__ == __name__
+    if is_ours:
+        run.finishers[fixturedef.argname] = lambda: fixturedef.finish(request)
+    if is_ours or request.scope == "function":
+        yield
+        return
+    earlier = {secured: secured.known_grants() for secured in run.secured_clusters()}
+    yield
+    for secured in run.secured_clusters():
+        secured.keep(fixturedef, secured.known_grants() - earlier.get(secured, set()))
+
+
+def pytest_fixture_post_finalizer(fixturedef: "pytest.FixtureDef[Any]", request: Any) -> None:
+    for secured in _runs[request.config].secured_clusters():
+        secured.release(fixturedef)
 
 
 def _spec_of(test: pytest.Item) -> _ClusterSpec | None:
     options = _marker_options(test)
-    if not ("nodes" in options or "settings" in options or options.get("faults")):
+    run = _runs[test.config]
+    secure = options.get("secure", run.is_project_secure)
+    if not isinstance(secure, bool):
+        raise pytest.UsageError(f"{test.nodeid}: the marker has secure={secure!r}: expected True or False")
+    if not ("nodes" in options or "settings" in options or options.get("faults") or secure != run.is_project_secure):
         return None
-    spec = _ClusterSpec(options.get("nodes", _NODES), options.get("settings", {}), options.get("faults", False))
+    spec = _ClusterSpec(options.get("nodes", _NODES), options.get("settings", {}), options.get("faults", False), secure)
     # pytest reuses a fixture only if the parameter is the same object.
-    return _runs[test.config].specs.setdefault(repr(spec), spec)
+    return run.specs.setdefault(repr(spec), spec)
 
 
 def _marker_options(test: pytest.Item) -> dict[str, Any]:
@@ -141,7 +169,7 @@ def _marker_options(test: pytest.Item) -> dict[str, Any]:
     of_parameter = [each for each in getattr(getattr(test, "callspec", None), "marks", ()) if each.name == "blumfeld"]
     options: dict[str, Any] = {}
     for marker in (*reversed(list(test.iter_markers("blumfeld"))), *of_parameter):
-        if marker.args or not marker.kwargs.keys() <= {"nodes", "settings", "partitions", "faults"}:
+        if marker.args or not marker.kwargs.keys() <= {"nodes", "settings", "partitions", "faults", "secure"}:
             raise pytest.UsageError(f"{test.nodeid}: the marker is {_MARKER}")
         for name, value in marker.kwargs.items():
             options[name] = {**options.get(name, {}), **value} if name == "settings" else value
@@ -153,7 +181,8 @@ def _run_cluster(config: "pytest.Config", spec: _ClusterSpec) -> Iterator["Clust
     from testkit.local.cluster import ignored_settings
 
     run = _runs[config]
-    with local_cluster(spec.nodes, settings=run.project_settings | spec.settings, faults=spec.faults) as cluster:
+    settings = run.project_settings | spec.settings
+    with local_cluster(spec.nodes, settings=settings, faults=spec.faults, secure=spec.secure) as cluster:
         # pytest hides the standard error of a test that passes.
         for warning in ignored_settings(cluster._require_local().local):
             _warn(warning)
@@ -165,7 +194,8 @@ def _run_cluster(config: "pytest.Config", spec: _ClusterSpec) -> Iterator["Clust
 @pytest.fixture(scope="session")
 def _blumfeld_default_cluster(request: "pytest.FixtureRequest") -> Iterator["Cluster"]:
     """The default cluster. It runs for the whole session, even while clusters for marked tests run."""
-    yield from _run_cluster(request.config, _ClusterSpec(_NODES, {}))
+    spec = _ClusterSpec(_NODES, {}, faults=False, secure=_runs[request.config].is_project_secure)
+    yield from _run_cluster(request.config, spec)
 
 
 @pytest.fixture(scope="session")
@@ -235,10 +265,17 @@ def _reset_first(request: "pytest.FixtureRequest") -> None:
 # An old-style hook wrapper, because older pytest versions support no other kind.
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item: pytest.Item, call: "pytest.CallInfo[None]") -> Generator[None, Any, None]:
-    """Add the controllers' decisions and the groups' rebalances during a failed test to the test's report."""
+    """Add the denials, the controllers' decisions and the rebalances during a failed test to the test's report."""
     report: pytest.TestReport = (yield).get_result()
     if call.when == "setup":
         _test_start_times[item] = call.start
+    run = _runs[item.config]
+    for secured in run.secured_clusters() if report.failed else ():
+        if denials := secured.report():
+            report.sections.append(("denials during the test", denials))
+    if call.when == "teardown":
+        # The test's own fixtures may have needed its users until now.
+        _restore_clusters(item, [secured.remove_grants for secured in run.secured_clusters()])
     if call.when == "teardown" and report.passed and (error := _healing_errors.get(item)):
         report.outcome, report.longrepr = "failed", error
     cluster: Cluster | None = (getattr(item, "funcargs", None) or {}).get("blumfeld_cluster")
@@ -264,12 +301,16 @@ def _section(lines_since: Callable[[float], list[str]], since: float) -> str:
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_teardown(item: pytest.Item) -> None:
     """Heal the clusters before fixture teardown, so that teardown and the next test see healthy nodes."""
+    _restore_clusters(item, [cluster._end_test for cluster in _runs[item.config].clusters])
+
+
+def _restore_clusters(item: pytest.Item, steps: list[Callable[[], None]]) -> None:
     run = _runs[item.config]
-    for cluster in () if run.is_broken else run.clusters:
+    for step in () if run.is_broken else steps:
         try:
-            cluster._end_test()
+            step()
         except Exception as error:
-            # An exception in this hook would keep pytest from tearing the test down.
+            # An exception in a hook would keep pytest from tearing the test down.
             run.is_broken = True
             _healing_errors[item] = f"the cluster cannot be healed, so the next test gets a new one: {error}"
 

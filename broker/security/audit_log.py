@@ -37,7 +37,10 @@ class AuditLog:
 
     def log_denial(self, principal: str, host: str, operation: AclOperation, kind: AclResourceType, name: str) -> None:
         """Log that `principal` was denied an operation."""
-        self.recent.add(Access(principal, host, operation, kind, name), self._clock.wall_ms())
+        access = Access(principal, host, operation, kind, name)
+        self.recent.add(access, self._clock.wall_ms())
+        # A secured test cluster reports every denial, also beyond the rate limit.
+        log.debug("denied", extra={"access": access})
         now_ms = self._clock.now_ms()
         if now_ms >= self._until_ms:
             self._until_ms = now_ms + INTERVAL_MS

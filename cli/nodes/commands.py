@@ -76,13 +76,13 @@ def serve(
     with reporting_errors("this node cannot start"):
         wrap_net = log_file = None
         if partitionable and file is not None:
-            from testkit.local import network_faults
+            from testkit.local import denial_log
             from testkit.local.cluster import load
 
             nodes = {node.directory.name: node for node in load(file.parent.parent).nodes}
             node = nodes[file.parent.name]
             node.hold_lock()
-            wrap_net, log_file = network_faults.partitionable(node), node.log_file
+            wrap_net, log_file = denial_log.net_wrapper(node), node.log_file
         sys.exit(serve_node(file, assignments, {} if no_environment else os.environ, wrap_net, log_file))
 
 
@@ -301,28 +301,38 @@ def down(ctx: click.Context, directory: Path, purge: bool, yes: bool) -> None:
 
 
 @click.command()
-@click.argument("node_id", metavar="[NODE]", type=int, required=False)
+@click.argument("source", metavar="[NODE|SERVER]", required=False)
 @click.option("-f", "--follow", is_flag=True, help="Keep printing new lines, until Ctrl-C.")
+@click.option("--tail", type=click.IntRange(min=0), metavar="N", help="Start with the last N lines.")
 @directory_option
-def logs(node_id: int | None, follow: bool, directory: Path) -> None:
-    """Print the log of one node of a local cluster, or the logs of all nodes merged by timestamp.
+def logs(source: str | None, follow: bool, tail: int | None, directory: Path) -> None:
+    """Print the log of one node or server of a local cluster, or the logs of all nodes merged by timestamp.
+
+    SERVER is registry, rest-proxy, fault-proxy or console.
 
     \b
-      blumfeld logs 2
+      blumfeld logs 2 --tail 20
+      blumfeld logs registry
       blumfeld logs -f | grep WARNING
     """
     from cli.terminal import echo
-    from testkit.local.cluster import load
+    from testkit.local.cluster import SERVERS, ClusterError, load
     from testkit.local.node_logs import read_logs
 
     def paths() -> list[Path]:
-        return [each.log_file for each in (cluster.reloaded().nodes if chosen is None else [chosen])]
+        return [chosen] if chosen else [each.log_file for each in cluster.reloaded().nodes]
 
+    if source is not None and source not in SERVERS and not source.isdecimal():
+        raise click.UsageError(f"{source!r} is neither a node's id nor one of: {', '.join(SERVERS)}")
     with reporting_errors("the logs cannot be read"):
         cluster = load(directory)
-        chosen = None if node_id is None else cluster.node(node_id)
+        chosen: Path | None = None
+        if source is not None:
+            chosen = cluster.server_log_file(source) if source in SERVERS else cluster.node(int(source)).log_file
+            if source in SERVERS and not chosen.parent.exists():
+                raise ClusterError(f"the cluster in {directory} has never had a {source}")
     with suppress(KeyboardInterrupt):
-        for line in read_logs(paths, follow=follow):
+        for line in read_logs(paths, follow=follow, tail=tail):
             echo(line)
 
 

@@ -32,6 +32,7 @@ from testkit.local.cluster import (
 )
 from testkit.local.faults import ProcessState
 from testkit.local.secure_clients import client_settings, has_secure_clients, rewrite_client_files
+from testkit.temporary.listeners import MUTUAL_TLS_PORT_OFFSET
 from tools.local_cluster import shell_path
 
 _TIMEOUT_MS = 60_000
@@ -127,9 +128,10 @@ def _create_node(cluster: LocalCluster, node_id: int) -> LocalCluster:
         first.port + CONTROLLER_PORT_OFFSET,
         *(bind.port for bind in (config.metrics_bind, config.registry_bind, config.rest_proxy_bind) if bind),
     ]
-    if [each.bind.port for each in config.listeners] != [first.port]:
+    client_ports = [each.bind.port for each in config.listeners]
+    if client_ports not in ([first.port], [first.port, first.port + MUTUAL_TLS_PORT_OFFSET]):
         raise ClusterError("this cluster has listeners of its own; start further nodes with: blumfeld serve")
-    for port in ports:
+    for port in (*ports, *client_ports[1:]):
         check_port(f"node {node_id}", Endpoint(HOST, port + shift))
     for key in values.keys() & _ADDRESS_KEYS:
         addresses = (text.rpartition(":") for text in values[key].split(",") if text)

@@ -6,7 +6,7 @@ import shutil
 import sys
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 from click.core import ParameterSource
@@ -14,6 +14,9 @@ from click.core import ParameterSource
 from cli.nodes.commands import FAULTS_HELP, SET_HELP
 from cli.nodes.errors import reporting_errors
 from cli.options import parse_duration
+
+if TYPE_CHECKING:
+    from cli.run.with_cluster import Security
 
 
 class _ClusterStartFailed(click.ClickException):
@@ -30,6 +33,15 @@ class _ClusterStartFailed(click.ClickException):
 )
 @click.option("--registry-port", type=click.IntRange(1, 65535), help="The same for the schema registry.")
 @click.option("--faults", is_flag=True, help=FAULTS_HELP)
+@click.option("--secure", is_flag=True, help="Require TLS, authentication and ACLs. COMMAND gets an administrator.")
+@click.option("--user", metavar="NAME", help="With --secure: give COMMAND a new user instead, with these permissions:")
+@click.option("--write", multiple=True, metavar="TOPIC", help="Write and create this topic; may be repeated.")
+@click.option("--read", multiple=True, metavar="TOPIC", help="Read this topic; may be repeated.")
+@click.option("--group", "groups", multiple=True, metavar="NAME", help="Read as this group; may be repeated.")
+@click.option(
+    "--transactional-id", "transactional_ids", multiple=True, metavar="ID", help="Use this id; may be repeated."
+)
+@click.option("--mutual-tls", is_flag=True, help="The --user authenticates with a certificate instead of SCRAM.")
 @click.option("--chaos", is_flag=True, help="Find out whether COMMAND loses records. The options below belong to this.")
 @click.option(
     "--input", "inputs", multiple=True, metavar="TOPIC=FILE", help="Records for COMMAND to read; may be repeated."
@@ -116,6 +128,9 @@ def run(
     port: int | None,
     registry_port: int | None,
     faults: bool,
+    secure: bool,
+    user: str | None,
+    mutual_tls: bool,
     chaos: bool,
     command: tuple[str, ...],
     **options: Any,
@@ -127,23 +142,35 @@ def run(
     Signals are forwarded to COMMAND, and its exit code is returned; 127 means that there is no
     such command, 125 that the cluster cannot start.
 
+    With --secure, further variables have the CA file and the credentials; docs/testing.md lists them. If COMMAND
+    fails, the cluster's denials are printed.
+
     With --chaos, COMMAND first runs without failures as a baseline, and then with held writes, crashes and rebalances.
     The exit code is 11 if it lost records, 12 if it duplicated some despite --exactly-once, and 13 if undecided.
 
     \b
       blumfeld run -- npm test
       blumfeld run -n 1 --set num.partitions=6 -- go test ./...
+      blumfeld run --secure --user shop --write orders --read 'prices-*' --group shop -- mvn test
       blumfeld run --chaos --input orders=orders.jsonl -- python billing.py
     """
     from cli.run.with_cluster import run_with_cluster
     from cluster.config.properties import parse_assignments
 
+    permissions = {name: options.pop(name) for name in ("write", "read", "groups", "transactional_ids")}
+    if user is None and (stray := [each for each in _given_options() if each.name in (*permissions, "mutual_tls")]):
+        raise click.UsageError(f"{stray[0].opts[0]} needs --secure and --user")
+    if user is not None and not secure:
+        raise click.UsageError("--user needs --secure")
+    if secure and (faults or chaos):
+        raise click.UsageError(f"the proxy of {'--faults' if faults else '--chaos'} cannot read TLS -> omit --secure")
     if not chaos and (stray := [each for each in _given_options() if each.name in options]):
         raise click.UsageError(f"{stray[0].opts[0]} needs --chaos")
     if chaos and faults:
         raise click.UsageError("--chaos chooses its own faults -> omit --faults")
     if port and faults:
         raise click.UsageError("the proxy of --faults chooses its own ports -> omit --port")
+    security = _security(user, permissions, mutual_tls=mutual_tls) if secure else None
     if shutil.which(command[0]) is None:
         click.echo(f"blumfeld run: there is no command {command[0]}", err=True)
         sys.exit(127)
@@ -154,11 +181,29 @@ def run(
                 sys.exit(
                     _run_chaos(nodes, settings, command=command, port=port, registry_port=registry_port, **options)
                 )
-            sys.exit(run_with_cluster(command, nodes, settings, faults=faults, port=port, registry_port=registry_port))
+            sys.exit(
+                run_with_cluster(
+                    command, nodes, settings, faults=faults, security=security, port=port, registry_port=registry_port
+                )
+            )
     except click.UsageError:
         raise
     except click.ClickException as error:
         raise _ClusterStartFailed(error.message) from None
+
+
+def _security(user: str | None, names: dict[str, tuple[str, ...]], *, mutual_tls: bool) -> "Security":
+    from cli.run.with_cluster import Security
+    from tools.security.acl_rules import RuleError
+    from tools.test_support.users import Permissions
+
+    permissions = Permissions(**names)
+    try:
+        if user is not None:
+            permissions.entries(user)
+    except RuleError as error:
+        raise click.UsageError(str(error)) from None
+    return Security(user, permissions, mutual_tls)
 
 
 def _run_chaos(

@@ -3,11 +3,16 @@
 import os
 import signal
 import subprocess
+import sys
 from collections.abc import Mapping, Sequence
 from types import FrameType
-from typing import Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
-from testkit.temporary.cluster_handle import helper_cluster, variables_for
+from testkit.temporary.cluster_handle import ClusterHandle, helper_cluster, variables_for
+
+if TYPE_CHECKING:
+    from testkit.temporary.secured import SecuredCluster
+    from tools.test_support.users import Permissions
 
 #: Shells report a command killed by a signal as this plus the signal number.
 _SIGNAL_EXIT_BASE: Final = 128
@@ -17,12 +22,21 @@ _TERMINAL_SIGNALS: Final = (signal.SIGINT, signal.SIGQUIT, signal.SIGHUP)
 _HANDLED_SIGNALS: Final = (*_TERMINAL_SIGNALS, signal.SIGTERM, signal.SIGUSR1, signal.SIGUSR2)
 
 
+class Security(NamedTuple):
+    """The options of --secure. Without a `user`, the command acts as the administrator."""
+
+    user: str | None
+    permissions: "Permissions"
+    mutual_tls: bool
+
+
 def run_with_cluster(
     command: Sequence[str],
     nodes: int,
     settings: Mapping[str, str],
     *,
     faults: bool = False,
+    security: Security | None = None,
     port: int | None = None,
     registry_port: int | None = None,
 ) -> int:
@@ -31,16 +45,35 @@ def run_with_cluster(
     """
     signals = _Signals()
     try:
-        with helper_cluster(nodes, settings, faults=faults, port=port, registry_port=registry_port) as cluster:
+        with helper_cluster(
+            nodes, settings, faults=faults, secure=security is not None, port=port, registry_port=registry_port
+        ) as cluster:
+            secured, variables = None, variables_for(cluster.client_servers, cluster)
+            if security is not None:
+                secured, variables = _log_in(cluster, security)
             signals.defer()
-            process = subprocess.Popen(command, env={**os.environ, **variables_for(cluster.client_servers, cluster)})
+            process = subprocess.Popen(command, env={**os.environ, **variables})
             signals.forward_to(process)
             code = process.wait()
             # The command has exited. Keep signals from interrupting the cluster's cleanup.
             signals.defer()
+            if code and secured is not None and (denials := secured.report()):
+                print(f"blumfeld run: denials while the command ran:\n{denials}", file=sys.stderr)
     except _Interrupted as interrupted:
         return _SIGNAL_EXIT_BASE + interrupted.number
     return _SIGNAL_EXIT_BASE - code if code < 0 else code
+
+
+def _log_in(cluster: ClusterHandle, security: Security) -> "tuple[SecuredCluster, dict[str, str]]":
+    """Create the command's user, and return its variables."""
+    # Imported late, to keep the start of a plain cluster fast.
+    from testkit.temporary.secured import SecuredCluster
+
+    secured = SecuredCluster(cluster)
+    if security.user is None:
+        return secured, secured.administrator.environment
+    user = secured.create_user(security.user, security.permissions, mutual_tls=security.mutual_tls)
+    return secured, user.environment
 
 
 class _Interrupted(BaseException):

@@ -1,6 +1,6 @@
 """A throwaway certificate authority (CA) for a local cluster (`blumfeld up --tls`).
 
-The CA's private key exists only in memory while the certificates are issued, so it cannot be stolen. A node that is
+The CA's private key exists only in memory, so it cannot be stolen from the cluster's directory. A node that is
 added later gets a further CA. Files that contain a private key are readable only by their owner.
 """
 
@@ -22,49 +22,58 @@ VALID_DAYS = 3650
 _BACKDATED = timedelta(hours=1)
 
 
+class Authority:
+    """A CA with a new key."""
+
+    def __init__(self, name: str) -> None:
+        self._key = ec.generate_private_key(ec.SECP256R1())
+        self._name = _name(name)
+        self.certificate = (
+            _certificate(self._name, self._name, self._key.public_key())
+            .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
+            .add_extension(key_usage(signs_certificates=True), critical=True)
+            .add_extension(x509.SubjectKeyIdentifier.from_public_key(self._key.public_key()), critical=False)
+            .sign(self._key, hashes.SHA256())
+        )
+
+    def issue(self, name: str, file: Path, host: str | None = None) -> None:
+        """Write a key store: for a node at the IP address `host`, or else for a client, which cannot act as a node."""
+        key = ec.generate_private_key(ec.SECP256R1())
+        purposes = [*([ExtendedKeyUsageOID.SERVER_AUTH] if host else []), ExtendedKeyUsageOID.CLIENT_AUTH]
+        builder = (
+            _certificate(_name(name), self._name, key.public_key())
+            .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
+            .add_extension(key_usage(signs_certificates=False), critical=True)
+            .add_extension(x509.ExtendedKeyUsage(purposes), critical=False)
+            # Python 3.13 rejects certificates without an authority key identifier.
+            .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key()), critical=False)
+        )
+        if host:
+            names = [x509.DNSName(name), x509.DNSName("localhost"), x509.IPAddress(ipaddress.ip_address(host))]
+            builder = builder.add_extension(x509.SubjectAlternativeName(names), critical=False)
+        private = key.private_bytes(
+            serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
+        )
+        certificate = builder.sign(self._key, hashes.SHA256())
+        _write_private(file, private + certificate.public_bytes(serialization.Encoding.PEM))
+
+
 def make_certificates(
     trust_store: Path, key_stores: Mapping[int, Path], host: str, *, keep_trusted: bool = False
-) -> None:
+) -> Authority:
     """Write a key store for each node (`key_stores` maps node id to file), valid for the IP address `host`.
 
     The CA certificate, which all nodes trust, is written to `trust_store`; with `keep_trusted`, after the present ones.
     """
-    ca_key = ec.generate_private_key(ec.SECP256R1())
-    name = _name(f"throwaway CA of a local cluster, nodes {min(key_stores)} to {max(key_stores)}")
-    ca_certificate = (
-        _certificate(name, name, ca_key.public_key())
-        .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
-        .add_extension(key_usage(signs_certificates=True), critical=True)
-        .add_extension(x509.SubjectKeyIdentifier.from_public_key(ca_key.public_key()), critical=False)
-        .sign(ca_key, hashes.SHA256())
-    )
+    authority = Authority(f"throwaway CA of a local cluster, nodes {min(key_stores)} to {max(key_stores)}")
     for node_id, file in key_stores.items():
-        key = ec.generate_private_key(ec.SECP256R1())
-        alternative_names = x509.SubjectAlternativeName(
-            [x509.DNSName(node_name(node_id)), x509.DNSName("localhost"), x509.IPAddress(ipaddress.ip_address(host))]
-        )
-        certificate = (
-            _certificate(_name(node_name(node_id)), name, key.public_key())
-            .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
-            .add_extension(key_usage(signs_certificates=False), critical=True)
-            .add_extension(
-                x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]),
-                critical=False,
-            )
-            .add_extension(alternative_names, critical=False)
-            # Python 3.13 rejects certificates without an authority key identifier.
-            .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(ca_key.public_key()), critical=False)
-            .sign(ca_key, hashes.SHA256())
-        )
-        private = key.private_bytes(
-            serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
-        )
-        _write_private(file, private + certificate.public_bytes(serialization.Encoding.PEM))
+        authority.issue(node_name(node_id), file, host)
     trusted = trust_store.read_bytes() if keep_trusted else b""
     # Running nodes reload this file, so they must never see a part of it.
     temporary = trust_store.with_name(f".{trust_store.name}.{os.getpid()}")
-    temporary.write_bytes(trusted + ca_certificate.public_bytes(serialization.Encoding.PEM))
+    temporary.write_bytes(trusted + authority.certificate.public_bytes(serialization.Encoding.PEM))
     temporary.replace(trust_store)
+    return authority
 
 
 def _name(text: str) -> x509.Name:

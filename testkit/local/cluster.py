@@ -41,6 +41,8 @@ DEFAULT_PORT = 19092
 #: A node's controller port is its client port plus this offset.
 CONTROLLER_PORT_OFFSET = 100
 NODES_MAX = 99
+#: The other processes that a cluster may have. Each is a command, and has a directory of that name.
+SERVERS = ("registry", "rest-proxy", "fault-proxy", "console")
 #: Timeout for a killed process to exit.
 _KILL_TIMEOUT_S = 30.0
 #: Pauses and cuts are what a local cluster is for, so they take effect sooner than on servers.
@@ -141,6 +143,9 @@ class LocalCluster:
                 return node
         ids = ", ".join(str(node.node_id) for node in self.nodes)
         raise ClusterError(f"there is no node {node_id} in {self.directory}; it has nodes {ids}")
+
+    def server_log_file(self, server: str) -> Path:
+        return self.directory / server / f"{server}.log"
 
     def reloaded(self) -> "LocalCluster":
         """Return the cluster with the nodes that it has now, as another process may have added or removed some."""
@@ -275,7 +280,7 @@ def set_metrics_ports(cluster: LocalCluster, first_port: int) -> None:
 
 def secure(cluster: LocalCluster) -> None:
     """Enable mutual TLS between the nodes, generating certificates unless they already exist."""
-    key_stores = {node.node_id: node.directory / "node.pem" for node in cluster.nodes}
+    key_stores = key_stores_of(cluster)
     trust_store = cluster.directory / "ca.pem"
     if not (trust_store.exists() and all(file.exists() for file in key_stores.values())):
         # Imported late because only certificate generation needs this library.
@@ -289,6 +294,10 @@ def secure(cluster: LocalCluster) -> None:
             "ssl.truststore.location": str(trust_store),
         }
         reconfigure_node(node, settings)
+
+
+def key_stores_of(cluster: LocalCluster) -> dict[int, Path]:
+    return {node.node_id: node.directory / "node.pem" for node in cluster.nodes}
 
 
 def add_store(cluster: LocalCluster) -> None:

@@ -17,17 +17,17 @@ _CLAIMS: list[socket.socket] = []
 _OFFSETS = deque(range(CONTROLLER_PORT_OFFSET))
 
 
-def free_ports(nodes: int) -> int:
-    """Return the first of `nodes` consecutive free ports whose controller ports are also free.
+def free_ports(nodes: int, second_listener_offset: int = 0) -> int:
+    """Return the first of `nodes` consecutive free ports whose controller ports and second listeners are also free.
 
     Ports are handed out in rotation, because the port of a starting or killed node looks free. Raises ClusterError.
     """
     block = _own_block()
     for skipped, offset in enumerate(list(_OFFSETS)):
-        if offset + nodes >= CONTROLLER_PORT_OFFSET:
+        if offset + second_listener_offset + nodes >= CONTROLLER_PORT_OFFSET:
             continue
         ports = range(block + offset, block + offset + nodes)
-        if all(_is_free(port) and _is_free(port + CONTROLLER_PORT_OFFSET) for port in ports):
+        if all(_is_free(port + each) for port in ports for each in {0, second_listener_offset, CONTROLLER_PORT_OFFSET}):
             _OFFSETS.rotate(-(skipped + nodes))
             return ports.start
     raise ClusterError(f"no {nodes} consecutive ports are free from {block} up; stop unused clusters")

@@ -3,6 +3,7 @@
 import heapq
 import re
 import time
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from operator import itemgetter
@@ -43,12 +44,17 @@ class _LogFile:
                 yield line[:-1].decode(errors="replace")
 
 
-def read_logs(paths: Callable[[], Iterable[Path]], *, follow: bool) -> Iterator[str]:
-    """Yield the lines of the files that `paths` returns. With `follow`, wait for more lines and more files for ever."""
+def read_logs(paths: Callable[[], Iterable[Path]], *, follow: bool, tail: int | None = None) -> Iterator[str]:
+    """Yield the lines of the files that `paths` returns, or the last `tail` of them.
+
+    With `follow`, wait for more lines and more files for ever.
+    """
     files: dict[Path, _LogFile] = {}
     while True:
         logs = [_with_times(files.setdefault(path, _LogFile(path)).new_lines()) for path in paths()]
-        yield from map(itemgetter(1), heapq.merge(*logs, key=itemgetter(0)))
+        lines = map(itemgetter(1), heapq.merge(*logs, key=itemgetter(0)))
+        yield from lines if tail is None else deque(lines, tail)
+        tail = None
         if not follow:
             return
         time.sleep(_POLL_S)

@@ -97,7 +97,7 @@ def _serve_on_demand(
 ) -> int:
     directory = cluster.directory / command
     lock = node_lock.take(directory)
-    log_file = directory / f"{command}.log"
+    log_file = cluster.server_log_file(command)
     output = os.open(log_file, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_APPEND, 0o600)
     for source, target in ((os.open(os.devnull, os.O_RDONLY), 0), (output, 1), (output, 2)):
         os.dup2(source, target)

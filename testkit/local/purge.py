@@ -15,12 +15,11 @@ from cluster.config.store import URL_KEY
 from cluster.config.values import ConfigError
 from node.runtime.log_files import previous_file
 from node.runtime.node_lock import LOCK_FILE
-from testkit.local.cluster import CLUSTER_FILE, ClusterError, LocalCluster, LocalNode
+from testkit.local.cluster import CLUSTER_FILE, SERVERS, ClusterError, LocalCluster, LocalNode
 from testkit.local.secure_clients import JSON_FILE, LIBRDKAFKA_FILE
 from tools.default_cluster import default_directory
 from tools.local_cluster import CLIENT_FILE, shell_path
 
-_SERVERS: Final = ("console", "registry", "rest-proxy", "fault-proxy")
 _LEFTOVER: Final = re.compile(rf"\.{re.escape(CLUSTER_FILE)}\.\d+|\.DS_Store")
 _NAMES_SHOWN: Final = 3
 
@@ -118,8 +117,8 @@ def _own_paths(cluster: LocalCluster) -> Iterator[Path]:
     """Yield the paths that this cluster, with its settings, may have created."""
     directory = cluster.directory
     yield directory / CLUSTER_FILE
-    for name in _SERVERS:
-        log_file = directory / name / f"{name}.log"
+    for name in SERVERS:
+        log_file = cluster.server_log_file(name)
         yield from (log_file, previous_file(log_file), directory / name / LOCK_FILE)
     found = (LocalNode(0, 0, path) for path in directory.glob("node-*"))
     for node in (*cluster.nodes, *(each for each in found if each.removal_marker_file.exists())):

@@ -38,27 +38,35 @@ def brokers_seen_with_login(
     """Like `brokers_seen_by`, but connect with these client settings, for a listener that requires TLS or SASL."""
     import asyncio
 
-    from client.config import client_config
     from client.network import problem_log
+
+    try:
+        # A node that is starting refuses connections, and a client for each attempt would slow that node down.
+        socket.create_connection((host, port), _TIMEOUT_S).close()
+    except OSError:
+        return frozenset()
+    problem_log.silence()
+    return _brokers_in(asyncio.run(send_with_login(settings, host, port, DescribeClusterRequest(), 0)), cluster_id)
+
+
+async def send_with_login(
+    settings: Mapping[str, str], host: str, port: int, request: Request[ResponseT], version: int
+) -> ResponseT | None:
+    """Like `send_request`, but connect with these client settings."""
+    from client.config import client_config
     from client.network.client import Cluster
     from cluster.errors import KafkaError
 
-    # A node that is starting refuses connections.
-    problem_log.silence()
     timeout_ms = round(_TIMEOUT_S * 1000)
     overrides = {"bootstrap.servers": f"{host}:{port}", "socket.connection.setup.timeout.ms": str(timeout_ms)}
-
-    async def describe_cluster() -> DescribeClusterResponse | None:
-        cluster = Cluster(client_config({**settings, **overrides}))
-        try:
-            connection = await cluster.any_connection()
-            return await connection.call(DescribeClusterRequest(), timeout_ms=timeout_ms, version_max=0)
-        except KafkaError:
-            return None
-        finally:
-            await cluster.close()
-
-    return _brokers_in(asyncio.run(describe_cluster()), cluster_id)
+    cluster = Cluster(client_config({**settings, **overrides}))
+    try:
+        connection = await cluster.any_connection()
+        return await connection.call(request, timeout_ms=timeout_ms, version_max=version)
+    except KafkaError:
+        return None
+    finally:
+        await cluster.close()
 
 
 def _brokers_in(response: DescribeClusterResponse | None, cluster_id: str | None) -> frozenset[int]:

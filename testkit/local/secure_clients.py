@@ -11,6 +11,7 @@ import json
 import os
 import secrets
 from collections.abc import Mapping
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
@@ -21,12 +22,50 @@ from tools.local_cluster import CLIENT_FILE, CLUSTER_FILE
 LIBRDKAFKA_FILE: Final = "librdkafka.conf"
 JSON_FILE: Final = "client.json"
 USER: Final = "admin"
+MECHANISM: Final = "SCRAM-SHA-512"
+PASSWORD_BYTES: Final = 18
 
-_MECHANISM: Final = "SCRAM-SHA-512"
-_PASSWORD_BYTES: Final = 18
 _FIRST_USERS: Final = "blumfeld.first.users"
 #: The keys that --secure sets and that the user may not override.
 _RESERVED_KEYS: Final = ("listeners", "advertised.listeners", "listener.security.protocol.map", _FIRST_USERS)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Credentials:
+    """What a client needs to connect as one user: with SCRAM, or with the certificate in `key_store`."""
+
+    name: str
+    password: str = field(repr=False)
+    bootstrap_servers: str
+    ca_file: Path
+    key_store: Path | None = None
+
+    @property
+    def protocol(self) -> str:
+        return "SSL" if self.key_store else "SASL_SSL"
+
+    def librdkafka_settings(self) -> dict[str, str]:
+        settings = {
+            "bootstrap.servers": self.bootstrap_servers,
+            "security.protocol": self.protocol,
+            "ssl.ca.location": str(self.ca_file),
+        }
+        if self.key_store:
+            return settings | dict.fromkeys(("ssl.certificate.location", "ssl.key.location"), str(self.key_store))
+        return settings | {"sasl.mechanisms": MECHANISM, "sasl.username": self.name, "sasl.password": self.password}
+
+    def java_settings(self) -> dict[str, str]:
+        settings = {
+            "bootstrap.servers": self.bootstrap_servers,
+            "security.protocol": self.protocol,
+            "ssl.truststore.type": "PEM",
+            "ssl.truststore.certificates": self.ca_file.read_text(),
+        }
+        if self.key_store:
+            return settings | {"ssl.keystore.type": "PEM", "ssl.keystore.location": str(self.key_store)}
+        module = "org.apache.kafka.common.security.scram.ScramLoginModule"
+        jaas = f'{module} required username="{self.name}" password="{self.password}";'
+        return settings | {"sasl.mechanism": MECHANISM, "sasl.jaas.config": jaas}
 
 
 def has_secure_clients(directory: Path) -> bool:
@@ -44,17 +83,20 @@ def client_settings(directory: Path) -> dict[str, str] | None:
 
 def check_secure_allowed(directory: Path, settings: Mapping[str, str]) -> None:
     """Raise ClusterError if --secure conflicts with the user's `settings` or with a cluster in `directory`."""
-    conflicts = [key for key in _RESERVED_KEYS if key in settings]
-    if conflicts:
-        raise ClusterError(f"--secure sets {', '.join(conflicts)} itself; omit that setting or omit --secure")
+    check_reserved_keys(settings)
     if (directory / CLUSTER_FILE).exists() and not has_secure_clients(directory):
         raise ClusterError(f"{directory} holds a cluster without users; --secure can only create a new cluster")
+
+
+def check_reserved_keys(settings: Mapping[str, str]) -> None:
+    if conflicts := [key for key in _RESERVED_KEYS if key in settings]:
+        raise ClusterError(f"--secure sets {', '.join(conflicts)} itself; omit that setting or omit --secure")
 
 
 def secure_clients(cluster: LocalCluster, settings: Mapping[str, str]) -> None:
     """Configure a new cluster to accept only SASL over TLS. The user's `settings` override the generated ones."""
     secure(cluster)
-    password = secrets.token_urlsafe(_PASSWORD_BYTES)
+    password = secrets.token_urlsafe(PASSWORD_BYTES)
     for node in cluster.nodes:
         # The file contains the password until the cluster is bootstrapped.
         node.properties_file.chmod(0o600)
@@ -64,10 +106,10 @@ def secure_clients(cluster: LocalCluster, settings: Mapping[str, str]) -> None:
             "sasl.enabled.mechanisms": "SCRAM-SHA-512,SCRAM-SHA-256",
             "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
             "super.users": f"User:{USER}",
-            _FIRST_USERS: f"{_MECHANISM}=[name={USER},password={password}]",
+            _FIRST_USERS: f"{MECHANISM}=[name={USER},password={password}]",
         }
         reconfigure_node(node, {**generated, **settings})
-    _write_client_files(cluster, password)
+    write_client_files(cluster.directory, _administrator(cluster, password))
 
 
 def on_bootstrapped(cluster: LocalCluster) -> None:
@@ -79,35 +121,25 @@ def on_bootstrapped(cluster: LocalCluster) -> None:
 
 def rewrite_client_files(cluster: LocalCluster) -> dict[str, str]:
     """Rewrite the client files for the cluster's current location. Return the settings of `LIBRDKAFKA_FILE`."""
-    saved = json.loads((cluster.directory / JSON_FILE).read_bytes())
-    return _write_client_files(cluster, saved["sasl.password"])
+    credentials = administrator_credentials(cluster)
+    write_client_files(cluster.directory, credentials)
+    return credentials.librdkafka_settings()
 
 
-def _write_client_files(cluster: LocalCluster, password: str) -> dict[str, str]:
+def administrator_credentials(cluster: LocalCluster) -> Credentials:
+    return _administrator(cluster, json.loads((cluster.directory / JSON_FILE).read_bytes())["sasl.password"])
+
+
+def write_client_files(directory: Path, credentials: Credentials) -> None:
+    settings = credentials.librdkafka_settings()
+    _write(directory / CLIENT_FILE, render_properties(credentials.java_settings()))
+    _write(directory / LIBRDKAFKA_FILE, "".join(f"{key}={value}\n" for key, value in settings.items()))
+    _write(directory / JSON_FILE, json.dumps(settings, indent=2) + "\n")
+
+
+def _administrator(cluster: LocalCluster, password: str) -> Credentials:
     ca_file = cluster.directory / "ca.pem"
-    login = {"sasl.username": USER, "sasl.password": password}
-    librdkafka_settings = {
-        "bootstrap.servers": cluster.bootstrap_servers,
-        "security.protocol": "SASL_SSL",
-        "ssl.ca.location": str(ca_file),
-        "sasl.mechanisms": _MECHANISM,
-        **login,
-    }
-    module = "org.apache.kafka.common.security.scram.ScramLoginModule"
-    java_settings = {
-        "bootstrap.servers": cluster.bootstrap_servers,
-        "security.protocol": "SASL_SSL",
-        "ssl.truststore.type": "PEM",
-        "ssl.truststore.certificates": ca_file.read_text(),
-        "sasl.mechanism": _MECHANISM,
-        "sasl.jaas.config": f'{module} required username="{USER}" password="{password}";',
-    }
-    _write(cluster.directory / CLIENT_FILE, render_properties(java_settings))
-    _write(
-        cluster.directory / LIBRDKAFKA_FILE, "".join(f"{key}={value}\n" for key, value in librdkafka_settings.items())
-    )
-    _write(cluster.directory / JSON_FILE, json.dumps(librdkafka_settings, indent=2) + "\n")
-    return librdkafka_settings
+    return Credentials(name=USER, password=password, bootstrap_servers=cluster.bootstrap_servers, ca_file=ca_file)
 
 
 def _write(file: Path, content: str) -> None:

@@ -21,6 +21,7 @@ from node.runtime.build import describe_build
 from node.runtime.logs import as_text_line, set_up_logging
 from node.runtime.processes import SignalQueue, describe_exit, fork, prepare_to_fork, reap
 from node.runtime.serving import check_port, check_ports, load_roles, node_ports, run_node
+from testkit.local import denial_log
 from testkit.local.cluster import (
     CLUSTER_FILE,
     DEFAULT_PORT,
@@ -41,7 +42,6 @@ from testkit.local.cluster import (
     stop_all,
 )
 from testkit.local.console_process import listen, start_console, stop_console
-from testkit.local.network_faults import partitionable
 from testkit.local.proxy_process import start_proxy, stop_proxy, wait_for_proxy
 from testkit.local.readiness import brokers_seen_by, brokers_seen_with_login, latest_problem_in_log
 from testkit.local.registry_process import start_registry, stop_registry
@@ -213,18 +213,19 @@ def wait_until_in_service(
     expected = frozenset(node.node_id for node in nodes)
     settings = client_settings(cluster.directory)
     live_brokers = brokers_seen_by if settings is None else partial(brokers_seen_with_login, settings)
-    while waiting := [n for n in waiting if not expected <= live_brokers(HOST, n.port, cluster.cluster_id)]:
-        for node in waiting:
-            if has_exited(node):
-                raise startup_error(node)
-        if time.monotonic() - started_at > READY_TIMEOUT_S:
-            ids = ", ".join(str(node.node_id) for node in waiting)
-            subject = f"node {ids} is" if len(waiting) == 1 else f"nodes {ids} are"
-            problem = latest_problem_in_log(waiting[0].log_file, READY_TIMEOUT_S)
-            reason = f": {problem}" if problem else ""
-            see = f"see {waiting[0].log_file}"
-            raise ClusterError(f"{subject} not in service after {READY_TIMEOUT_S:.0f} s{reason}; {see}")
-        time.sleep(0.01)
+    with denial_log.ignoring_handshakes(cluster.directory):
+        while waiting := [n for n in waiting if not expected <= live_brokers(HOST, n.port, cluster.cluster_id)]:
+            for node in waiting:
+                if has_exited(node):
+                    raise startup_error(node)
+            if time.monotonic() - started_at > READY_TIMEOUT_S:
+                ids = ", ".join(str(node.node_id) for node in waiting)
+                subject = f"node {ids} is" if len(waiting) == 1 else f"nodes {ids} are"
+                problem = latest_problem_in_log(waiting[0].log_file, READY_TIMEOUT_S)
+                reason = f": {problem}" if problem else ""
+                see = f"see {waiting[0].log_file}"
+                raise ClusterError(f"{subject} not in service after {READY_TIMEOUT_S:.0f} s{reason}; {see}")
+            time.sleep(0.01)
     return time.monotonic() - started_at
 
 
@@ -316,7 +317,7 @@ def _print_client_settings(directory: Path, settings: Mapping[str, str], write: 
     write(f"""
   blumfeld        blumfeld topic list --dir {shell_path(directory)}
   Java, kafka-*   --command-config {shell_path(directory / CLIENT_FILE)}
-  librdkafka      kcat -F {shell_path(directory / LIBRDKAFKA_FILE)} -L
+  librdkafka      kcat -F {shell_path(directory / LIBRDKAFKA_FILE)} -L    # needs librdkafka 2.6.1 or later; see kcat -V
   Python          Producer(json.load(open({json.dumps(str(directory / JSON_FILE), ensure_ascii=False)})))
 """)
 
@@ -341,7 +342,7 @@ def _node_main(node: LocalNode) -> int:
         node.hold_lock()
         config = node.config()
         set_up_logging(f"node-{node.node_id}", config)
-        return run_node(config, node.settings(), partitionable(node), node.log_file)
+        return run_node(config, node.settings(), denial_log.net_wrapper(node), node.log_file)
     except Exception as error:
         print(f"node {node.node_id} cannot start: {error}", file=sys.stderr)
         return 1

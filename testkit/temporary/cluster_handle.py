@@ -19,6 +19,8 @@ from testkit.local.cluster import ClusterError, LocalCluster, load, print_ignore
 from testkit.temporary.defaults import with_defaults
 from tools.local_cluster import DIRECTORY_VARIABLE, TEST_DIRECTORY_PREFIX
 
+#: The argument with which the helper process secures its cluster.
+SECURE_FLAG = "--secure"
 #: Timeout for the helper process to kill its nodes and exit.
 _EXIT_TIMEOUT_S = 40.0
 
@@ -54,6 +56,10 @@ class ClusterHandle:
     def client_servers(self) -> str:
         """The bootstrap servers for the program under test: those of the fault proxy, if there is one."""
         return self.local.proxy_servers or self.local.bootstrap_servers
+
+    def issue_certificate(self, name: str, file: Path) -> None:
+        """Write a key store for a user of a secured cluster. Raises ClusterError."""
+        self._call({"certificate_for": name, "file": str(file)})
 
     def decisions(self, since_ms: int) -> list[str]:
         """Return the controllers' topic changes since the wall-clock time `since_ms`. Raises ClusterError."""
@@ -98,6 +104,7 @@ def helper_cluster(
     settings: Mapping[str, str],
     *,
     faults: bool = False,
+    secure: bool = False,
     port: int | None = None,
     registry_port: int | None = None,
 ) -> Iterator[ClusterHandle]:
@@ -107,10 +114,16 @@ def helper_cluster(
     """
     if not hasattr(os, "fork"):
         raise ClusterError("a local cluster needs Linux or macOS -> use WSL, or a container and --blumfeld-bootstrap")
+    if secure and faults:
+        raise ClusterError("the fault proxy cannot read TLS -> use faults only with a cluster that is not secured")
     with tempfile.TemporaryFile("w+") as stderr_file:
         owner, directory = os.getpid(), tempfile.mkdtemp(prefix=TEST_DIRECTORY_PREFIX)
         assignments = [f"{key}={value}" for key, value in with_defaults(settings).items()]
-        arguments = [directory, f"{nodes}:{port or 0}:{registry_port or 0}", *assignments]
+        arguments = [
+            directory,
+            f"{nodes}:{port or 0}:{registry_port or 0}",
+            *([SECURE_FLAG] if secure else assignments),
+        ]
         helper = subprocess.Popen(
             [sys.executable, "-P", "-m", f"{__package__}.cluster_process", *arguments],
             stdin=subprocess.PIPE,
@@ -121,6 +134,9 @@ def helper_cluster(
             start_new_session=True,
         )
         try:
+            if secure:
+                with suppress(BrokenPipeError):
+                    print(json.dumps(assignments), file=helper.stdin, flush=True)
             _parse_response(_read_line(helper, stderr_file))
             cluster = load(Path(directory))
             print_ignored_settings(cluster)

@@ -2,6 +2,9 @@
 
     python -P -m blumfeld.testkit.temporary.cluster_process DIRECTORY NODES[:PORT:REGISTRY_PORT] [KEY=VALUE ...]
 
+For a secured cluster, --secure replaces the settings. They may contain secrets, so they are a JSON list in the first
+line of standard input.
+
 It forks the nodes, including restarted ones, so that they start quickly. It writes a line of JSON when the cluster is
 up, and one in response to each JSON command on standard input. When standard input closes, which happens however the
 parent exits, it kills all nodes and removes the directory. The parent's side of this protocol
@@ -19,7 +22,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from cluster.config.properties import parse_assignments
 from cluster.config.values import ConfigError
@@ -28,12 +31,19 @@ from cluster.host.rng import SystemRng
 from cluster.ids import format_uuid
 from node.runtime.processes import describe_exit, fork, prepare_to_fork, reap
 from node.runtime.serving import load_roles
+from testkit.local import denial_log
 from testkit.local.cluster import ClusterError, LocalCluster, LocalNode, create, kill_all, load
 from testkit.local.free_ports import free_ports
 from testkit.local.proxy_process import start_proxy, stop_proxy
 from testkit.local.registry_process import start_registry, stop_registry
 from testkit.local.rest_proxy_process import start_rest_proxy, stop_rest_proxy
+from testkit.local.secure_clients import on_bootstrapped
 from testkit.local.up import fork_node, startup_error, wait_until_in_service
+from testkit.temporary.cluster_handle import SECURE_FLAG
+from testkit.temporary.listeners import MUTUAL_TLS_PORT_OFFSET, check_own_access, secure_listeners
+
+if TYPE_CHECKING:
+    from testkit.local.certificate_authority import Authority
 
 #: Commands are much shorter than this, so each arrives in one read.
 _COMMAND_BYTES_MAX = 4096
@@ -62,19 +72,18 @@ def _run_cluster(
     # Imported before the fork, together with the roles.
     from testkit.temporary import decisions  # noqa: F401
 
-    prepare_to_fork()
     started_at = time.monotonic()
     try:
-        cluster_id = format_uuid(SystemRng().uuid())
-        cluster = create(directory, nodes, port or free_ports(nodes), cluster_id, parse_assignments(assignments))
+        cluster, authority = _create(directory, nodes, port, assignments)
     except (ClusterError, ConfigError, OSError) as error:
         _write_response(response_fd, {"error": str(error)})
         return 1
-    handler = _CommandHandler(cluster, response_fd)
+    prepare_to_fork()
+    handler = _CommandHandler(cluster, authority, response_fd)
     try:
         if not handler.respond(lambda: _start_servers(cluster, registry_port)):
             return 1
-        if not handler.respond(lambda: handler.start(cluster.nodes, cluster.nodes, started_at)):
+        if not handler.respond(lambda: handler.start_cluster(started_at)):
             return 1
         while command := _next_command(parent):
             handler.run(command)
@@ -90,13 +99,37 @@ def _run_cluster(
         kill_all(cluster)
 
 
+def _create(
+    directory: Path, nodes: int, port: int, assignments: Sequence[str]
+) -> "tuple[LocalCluster, Authority | None]":
+    """Create the cluster's files. A secured cluster also has a CA. Raises ClusterError, ConfigError and OSError."""
+    cluster_id, authority = format_uuid(SystemRng().uuid()), None
+    if list(assignments) == [SECURE_FLAG]:
+        settings = parse_assignments(json.loads(sys.stdin.readline()))
+        cluster = create(directory, nodes, port or free_ports(nodes, MUTUAL_TLS_PORT_OFFSET), cluster_id, {})
+        authority = secure_listeners(cluster, settings)
+        _load_tls(cluster.nodes[0])
+    else:
+        cluster = create(directory, nodes, port or free_ports(nodes), cluster_id, parse_assignments(assignments))
+    check_own_access(cluster, is_secure=authority is not None)
+    return cluster, authority
+
+
+def _load_tls(node: LocalNode) -> None:
+    """Import the TLS modules and initialize OpenSSL with a trial handshake once, instead of in each role."""
+    from cluster.net.node_tls import NodeTls
+
+    NodeTls(node.config().controller_link, node.node_id)
+
+
 def _start_servers(cluster: LocalCluster, registry_port: int) -> None:
     start_rest_proxy(start_registry(cluster, registry_port, detach=False), 0, detach=False).save()
 
 
 class _CommandHandler:
-    def __init__(self, cluster: LocalCluster, response_fd: int) -> None:
+    def __init__(self, cluster: LocalCluster, authority: "Authority | None", response_fd: int) -> None:
         self._cluster = cluster
+        self._authority = authority
         self._response_fd = response_fd
 
     def run(self, command: Mapping[str, Any]) -> None:
@@ -107,6 +140,8 @@ class _CommandHandler:
                 self.respond(lambda: self.start([*map(node, stopped)], [*map(node, awaited)], time.monotonic()))
             case {"start_proxy": True}:
                 self.respond(self._start_proxy)
+            case {"certificate_for": str(name), "file": str(file)}:
+                self.respond(lambda: self._issue_certificate(name, Path(file)))
             case {"decisions_since_ms": int(since_ms)}:
                 self.respond(lambda: self._report_decisions(since_ms))
             case _:
@@ -122,6 +157,13 @@ class _CommandHandler:
         if result is not None:
             _write_response(self._response_fd, result)
         return True
+
+    def start_cluster(self, started_at: float) -> dict[str, Any]:
+        response = self.start(self._cluster.nodes, self._cluster.nodes, started_at)
+        if self._authority is not None:
+            on_bootstrapped(self._cluster)
+            denial_log.clear(self._cluster.directory)
+        return response
 
     def start(self, nodes: Sequence[LocalNode], awaited: Sequence[LocalNode], started_at: float) -> dict[str, Any]:
         """Start stopped nodes and wait until clients can use the `awaited` ones. Raises ClusterError."""
@@ -143,6 +185,12 @@ class _CommandHandler:
 
     def _start_proxy(self) -> dict[str, Any]:
         start_proxy(self._cluster.reloaded(), detach=False).save()
+        return {}
+
+    def _issue_certificate(self, name: str, file: Path) -> dict[str, Any]:
+        """The CA's key stays in this process, whose clock no test has frozen."""
+        assert self._authority is not None, "only a secured cluster has users"
+        self._authority.issue(name, file)
         return {}
 
     def _report_decisions(self, since_ms: int) -> None:

@@ -11,6 +11,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.history import EVENTS_PER_QUERY_MAX
 from cluster.metadata.topic_names import INTERNAL_TOPICS
 from testkit.local.cluster import HOST, LocalCluster
+from testkit.local.secure_clients import client_settings
 
 _TIMEOUT_MS = 5000
 
@@ -20,7 +21,8 @@ async def decisions(cluster: LocalCluster, since_ms: int) -> list[str]:
     running = [node for node in cluster.nodes if node.pid is not None]
     if not running:
         raise KafkaError(ErrorCode.BROKER_NOT_AVAILABLE, "all nodes are down")
-    async with Admin(bootstrap_servers=",".join(f"{HOST}:{node.port}" for node in running)) as admin:
+    servers = ",".join(f"{HOST}:{node.port}" for node in running)
+    async with Admin({**(client_settings(cluster.directory) or {}), "bootstrap.servers": servers}) as admin:
         history = await admin.describe_history(limit=EVENTS_PER_QUERY_MAX, timeout_ms=_TIMEOUT_MS)
     return [
         format_decision(decision)

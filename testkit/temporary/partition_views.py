@@ -13,7 +13,8 @@ from cluster.wire.messages.metadata import (
     MetadataResponse,
     MetadataResponsePartition,
 )
-from testkit.local.readiness import send_request
+from testkit.local.readiness import send_request, send_with_login
+from tools.test_support.waiting import run_in_thread
 
 #: The first Metadata version with leader epochs, which all current brokers support.
 _VERSION: Final = 7
@@ -21,11 +22,17 @@ _VERSION: Final = 7
 View = Mapping[TopicPartition, MetadataResponsePartition]
 
 
-def view_of(host: str, port: int, topic: str | None = None) -> View | None:
-    """Return the partitions of `topic`, by default all, as a broker reports them, or None if it does not respond."""
+def view_of(host: str, port: int, topic: str | None = None, login: Mapping[str, str] | None = None) -> View | None:
+    """Return the partitions of `topic`, by default all, as a broker reports them, or None if it does not respond.
+
+    `login` has the client settings for a secured cluster.
+    """
     topics = None if topic is None else [MetadataRequestTopic(name=topic)]
     request = MetadataRequest(topics=topics, allow_auto_topic_creation=False)
-    response = send_request(host, port, request, MetadataResponse, _VERSION)
+    if login:
+        response = run_in_thread(lambda: send_with_login(login, host, port, request, _VERSION))
+    else:
+        response = send_request(host, port, request, MetadataResponse, _VERSION)
     if response is None:
         return None
     return {

@@ -1,21 +1,19 @@
 """Reads whole topics for the assertions of a test."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from client import ConsumerRecord, TopicPartition, sync
 from cluster.host.steady_clock import steady_s
 
 
 def committed_records(
-    servers: str, ends: dict[TopicPartition, int], count: int, timeout_s: float
+    config: Mapping[str, str], ends: dict[TopicPartition, int], count: int, timeout_s: float
 ) -> Iterator[ConsumerRecord]:
     """Yield the records below `ends`, and later ones until there are `count`. Raises TimeoutError and KafkaError.
 
     The timeout starts again with each record below `ends`, so a large topic does not cause it.
     """
-    with sync.Consumer(
-        bootstrap_servers=servers, auto_offset_reset="earliest", isolation_level="read_committed"
-    ) as consumer:
+    with sync.Consumer(config, auto_offset_reset="earliest", isolation_level="read_committed") as consumer:
         consumer.assign(list(ends))
         deadline, seen = steady_s() + timeout_s, 0
         while (ends := {key: end for key, end in ends.items() if consumer.position(key) < end}) or seen < count:

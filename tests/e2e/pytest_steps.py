@@ -3,6 +3,7 @@
 import multiprocessing
 import os
 import signal
+import ssl
 import threading
 import warnings
 from contextlib import closing
@@ -22,15 +23,18 @@ def node_ids(cluster):
     return list(range(1, cluster.bootstrap_servers.count(",") + 2))
 
 
+def config_of(cluster):
+    is_secured = "KAFKA_SECURITY_PROTOCOL" in cluster.environment
+    return cluster.administrator.settings if is_secured else {"bootstrap.servers": cluster.bootstrap_servers}
+
+
 class Application:
     """A consumer in a thread, which commits each record after it has handled it."""
 
     def __init__(self, cluster, group, topics, protocol="classic"):
         self.handled, self._stop = [], threading.Event()
         config = {"group.id": group, "group.protocol": protocol, "auto.offset.reset": "earliest"}
-        self._consumer = Consumer(
-            config | {"bootstrap.servers": cluster.bootstrap_servers, "enable.auto.commit": False}
-        )
+        self._consumer = Consumer(config | config_of(cluster) | {"enable.auto.commit": False})
         self._consumer.subscribe(topics)
         self._thread = threading.Thread(target=self._run, daemon=True)
         self._thread.start()
@@ -52,15 +56,24 @@ class Application:
 
 
 def registry_of(cluster):
-    return httpx.Client(base_url=cluster.schema_registry_url, timeout=60, trust_env=False)
+    config, login = config_of(cluster), {}
+    if "sasl.password" in config:
+        tls = ssl.create_default_context(cafile=config["ssl.ca.location"])
+        login = {"auth": (config["sasl.username"], config["sasl.password"]), "verify": tls}
+    return httpx.Client(base_url=cluster.schema_registry_url, timeout=60, trust_env=False, **login)
 
 
-def check_is_as_asked(cluster, nodes, settings):
+def check_is_as_asked(cluster, nodes, settings, is_secured):
     broker = ConfigResource(ResourceType.BROKER, "1")
-    with Admin(bootstrap_servers=cluster.bootstrap_servers) as admin:
+    assert ("sasl.password" in config_of(cluster)) == is_secured
+    with Admin(config_of(cluster)) as admin:
+        if is_secured:
+            assert (list(admin.describe_user_scram_credentials()), admin.describe_acls()) == (["admin"], [])
         assert len(admin.describe_cluster().brokers) == nodes
         configs = {each.name: each.value for each in admin.describe_configs([broker])[broker]}
     assert {key: configs[key] for key in settings} == settings
+    if is_secured:
+        cluster.create_user("left-behind", write="orders")
 
 
 def fail_nodes(cluster, rng, request):
@@ -85,7 +98,7 @@ def kill_all(cluster, rng, request):
 def write_without_a_follower(cluster, rng, request):
     with (
         cluster.topic(f"acks-{rng.random()}") as topic,
-        Producer(bootstrap_servers=cluster.bootstrap_servers, acks=1, enable_idempotence=False) as producer,
+        Producer(config_of(cluster), acks=1, enable_idempotence=False) as producer,
     ):
         producer.send(topic, "first").result()
         leader = cluster.leader(topic)

@@ -58,6 +58,10 @@ def test_logs_prints_one_node_or_all_and_purge_deletes_only_what_up_has_created(
         shell(f"blumfeld up --detach -n 1 --secure --tiered --port {free_ports(1)} --dir {directory}")
         try:
             assert "broker 1 serves" in shell(f"blumfeld logs 1 --dir {directory}").stdout
+            assert shell(f"blumfeld logs --tail 2 --dir {directory}").stdout.count("\n") == 2
+            shell(f"blumfeld schema list --dir {directory}")
+            assert "schema registry listens" in shell(f"blumfeld logs registry --dir {directory}").stdout
+            assert "never had a fault-proxy" in shell(f"blumfeld logs fault-proxy --dir {directory}", 1).stderr
             assert "no node 2" in shell(f"blumfeld logs 2 --dir {directory}", 1).stderr
             (notes := tmp_path / directory / "notes.txt").write_text("mine")
             assert "nothing was stopped or deleted" in shell(f"blumfeld down --purge --dir {directory}", 1).stderr

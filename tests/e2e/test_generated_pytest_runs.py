@@ -33,10 +33,10 @@ def lasting_application(blumfeld_cluster):
     with closing(steps.Application(blumfeld_cluster, "lasting", ["lasting"])):
         yield
 
-def body(request, nodes, settings, step, seed):
+def body(request, nodes, settings, is_secured, step, seed):
     cluster = request.getfixturevalue("blumfeld_cluster")
     assert request.getfixturevalue("servers") == cluster.bootstrap_servers
-    steps.check_is_as_asked(cluster, nodes, settings)
+    steps.check_is_as_asked(cluster, nodes, settings, is_secured)
     getattr(steps, step)(cluster, Random(seed), request)
 """
 UNMARKED = """
@@ -78,7 +78,7 @@ PROJECT = {"group.max.size": "70", "message.max.bytes": "70000", "offsets.retent
 OUTER = {"group.max.size": "80", "message.max.bytes": "80000"}
 
 
-def draw_tests(rng):
+def draw_tests(rng, is_project_secured):
     """Each step runs on the default cluster, and some also on the cluster of a marker."""
     names = [each.__name__ for each in pytest_steps.STEPS]
     tests = [(UNMARKED, name) for name in names] + list(zip(PLACES, rng.sample(names, len(PLACES)), strict=True))
@@ -86,21 +86,24 @@ def draw_tests(rng):
     for number, (place, step) in enumerate([*tests, (UNMARKED, "interrupt")]):
         nodes, own = (3, {}) if place is UNMARKED else (1, {"group.max.size": rng.choice(["90", "91"])})
         settings = PROJECT | (OUTER if "{outer}" in place else {}) | own
+        is_secured = is_project_secured if place is UNMARKED else rng.random() < 0.5
+        secure = "" if is_secured == is_project_secured else f", secure={is_secured}"
         yield place.format(
             number=number,
-            inner=f"mark(nodes={nodes}, settings={own})",
+            inner=f"mark(nodes={nodes}, settings={own}{secure})",
             outer=f"mark(nodes=2, settings={OUTER})",
-            arguments=f"{nodes}, {settings}, {step!r}, {rng.random()}",
+            arguments=f"{nodes}, {settings}, {is_secured}, {step!r}, {rng.random()}",
         )
 
 
+@pytest.mark.parametrize("is_secured", [False, True], ids=["plain", "secured"])
 @pytest.mark.parametrize("seed", range(4))
-def test_each_test_of_a_project_passes_and_ctrl_c_leaves_nothing_behind(tmp_path, monkeypatch, seed):
+def test_each_test_of_a_project_passes_and_ctrl_c_leaves_nothing_behind(tmp_path, monkeypatch, seed, is_secured):
     shutil.copy(pytest_steps.__file__, tmp_path)
     lines = "".join(f"  {key} = {value}\n" for key, value in PROJECT.items())
-    (tmp_path / "pytest.ini").write_text(f"[pytest]\nblumfeld_settings =\n{lines}")
+    (tmp_path / "pytest.ini").write_text(f"[pytest]\nblumfeld_secure = {is_secured}\nblumfeld_settings =\n{lines}")
     monkeypatch.setenv("TMPDIR", str(tmp_path))
-    tests = list(draw_tests(Random(seed)))
+    tests = list(draw_tests(Random(seed), is_secured))
     output = pytest_on(tmp_path, HEAD + "".join(tests), "--tb=short")
     summary = output.splitlines()[-1]
     assert f"= {len(tests) - 1} passed" in summary, output

@@ -55,7 +55,7 @@ def test_the_programs_run(tmp_path, example):
 
 
 def test_the_commands_run(tmp_path):
-    commands, _ = examples("sh")
+    [commands] = examples("sh")
     output = run(tmp_path, "sh", "-ec", commands)
     assert re.search(r"the tests connect to 127\.0\.0\.1:\d+,127", output)
     assert re.search(r"\nBOOTSTRAP_SERVERS=127\.0\.0\.1:\d+\n", output)
@@ -67,11 +67,11 @@ def test_the_commands_of_the_short_pages_run(tmp_path, page, text):
     try:
         assert text in run(tmp_path, "sh", "-ec", commands)
     finally:
-        run(tmp_path, "sh", "-c", "blumfeld down --dir kafka || true")
+        run(tmp_path, "sh", "-c", "blumfeld down --dir lab || true")
 
 
 def test_two_projects_get_a_cluster_each(tmp_path):
-    _, commands = examples("sh")
+    [commands] = examples("sh", (ROOT / "docs" / "ci.md").read_text())
     first, second = free_ports(3), free_ports(3)
     for name in ("first", "second"):
         (tmp_path / name).mkdir()

@@ -70,7 +70,7 @@ seaweedfs() { from_conda_forge seaweedfs "$SEAWEEDFS"; }
 go_clients() {
   # The flags leave out inlining and debug information, which take a third of the time of the build.
   cd "$SOURCES/go" && GOGC=400 GOFLAGS="${GOFLAGS:-} $(cat flags)" go build -o "$TOOLS/go/" \
-    ./franz ./sarama ./franzcaller ./franzmember ./franzschemas ./franzshare ./saramacaller ./saramamember
+    ./franz ./sarama ./franzcaller ./franzmember ./franzschemas ./franzsecured ./franzshare ./saramacaller ./saramamember
 }
 
 js_client() {

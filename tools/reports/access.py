@@ -31,6 +31,13 @@ _REASONS: Final = {
 }
 #: For these, a right on either of the two is enough.
 _ON_TOPIC_OR_CLUSTER: Final = (AclOperation.CREATE, AclOperation.IDEMPOTENT_WRITE)
+_OF_PRODUCERS: Final = (AclOperation.DESCRIBE, AclOperation.WRITE)
+#: What consumers and transactional producers need after Describe. Each of these operations includes Describe.
+_IMPLYING_DESCRIBE: Final = {
+    AclResourceType.TOPIC: AclOperation.READ,
+    AclResourceType.GROUP: AclOperation.READ,
+    AclResourceType.TRANSACTIONAL_ID: AclOperation.WRITE,
+}
 
 
 def merge_denials(checks: Iterable[AccessCheck]) -> list[AccessCheck]:
@@ -93,6 +100,30 @@ def curing_entries(check: AccessCheck) -> list[Acl]:
 def cures(check: AccessCheck) -> list[str]:
     """Return the commands that a denied access needs next."""
     return list(map(_cure_command, curing_entries(check)))
+
+
+def cures_by_purpose(check: AccessCheck, others: Iterable[Access]) -> list[tuple[str, str]]:
+    """Like `cures`, with the purpose of each command, and with commands that also allow the client's next request.
+
+    A client stops at its first denial, which is often Describe or IdempotentWrite. `others` are the denials of the
+    same time, which may name a producer's topics.
+    """
+    access = check.access
+
+    def producing(topic: str) -> tuple[str, str]:
+        return "to write", _command("add", "--allow-principal", access.principal, "--producer", "--topic", topic)
+
+    if _needs_only_a_topic(check):
+        own = (each for each in others if each.principal == access.principal and each.operation in _OF_PRODUCERS)
+        topics = dict.fromkeys(each.resource_name for each in own if each.resource_type is AclResourceType.TOPIC)
+        return [producing(name) for name in topics or ["TOPIC"] if name != WILDCARD]
+    entries = curing_entries(check)
+    if not entries or check.reason is AccessReason.DENY_ENTRY or access.operation is not AclOperation.DESCRIBE:
+        return [("to allow it", command) for command in cures(check)]
+    wider = [producing(access.resource_name)] if access.resource_type is AclResourceType.TOPIC else []
+    if operation := _IMPLYING_DESCRIBE.get(access.resource_type):
+        wider.append((f"to {_name(operation)}", _cure_command(replace(entries[0], operation=operation))))
+    return [*wider, ("to describe", _cure_command(entries[0]))]
 
 
 def entry_as_json(acl: Acl) -> dict[str, str]:
