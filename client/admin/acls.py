@@ -80,7 +80,10 @@ class AclAdmin(AdminCalls):
     async def delete_acls(
         self, filters: Sequence[AclFilter], *, timeout_ms: int | None = None
     ) -> dict[AclFilter, list[Acl] | KafkaError]:
-        """Delete the ACLs that match the filters. Return the deleted ACLs or an error for each filter."""
+        """Delete the ACLs that match the filters. Return the deleted ACLs or an error for each filter.
+
+        After a lost response, the lists lack the ACLs that the earlier attempt has deleted.
+        """
         deadline = self._cluster.deadline(timeout_ms)
         unique = list(dict.fromkeys(filters))
         request = DeleteAclsRequest(

@@ -172,7 +172,8 @@ class Admin(
     """The admin client: `Admin({"bootstrap.servers": "host:9092"})` or `Admin(bootstrap_servers="host:9092")`.
 
     Use it with `async with`. Every call raises KafkaError and takes a `timeout_ms` that covers all retries (default:
-    default.api.timeout.ms). The constructor raises ConfigError.
+    default.api.timeout.ms). If a change fails after an attempt whose response was lost, the error says that the call
+    may have succeeded. The constructor raises ConfigError.
     """
 
     # Topics.
@@ -186,11 +187,8 @@ class Admin(
             timeout_ms=self._broker_timeout_ms(deadline),
             validate_only=validate_only,
         )
-        attempts = 0
 
         async def attempt() -> dict[str, CreatedTopic | KafkaError]:
-            nonlocal attempts
-            attempts += 1
             response = await self._call_controller(request, deadline)
             results: dict[str, CreatedTopic | KafkaError] = {}
             for item in response.topics:
@@ -206,8 +204,7 @@ class Admin(
                 )
             return _raise_transient(results)
 
-        results = await self._cluster.retrying(attempt, deadline)
-        return results if attempts == 1 else {name: _note_possible_retry(result) for name, result in results.items()}
+        return await self._cluster.retrying(attempt, deadline)
 
     async def create_topic(
         self, topic: NewTopic, *, validate_only: bool = False, timeout_ms: int | None = None
@@ -410,7 +407,7 @@ class Admin(
                 ],
                 timeout_ms=self._broker_timeout_ms(deadline),
             )
-            response = await connection.call(request, timeout_ms=self._request_timeout_ms(deadline))
+            response = await self._send(connection, request, deadline)
             return {
                 TopicPartition(topic.name, item.partition_index): _deletion_result(topic.name, item)
                 for topic in response.topics
@@ -457,12 +454,6 @@ def _raise_transient(results: dict[str, ResultT]) -> dict[str, ResultT]:
     if errors and len(errors) == len(results) and all(error.code in TRANSIENT for error in errors):
         raise errors[0]
     return results
-
-
-def _note_possible_retry(result: CreatedTopic | KafkaError) -> CreatedTopic | KafkaError:
-    if isinstance(result, ClientError) and result.code is ErrorCode.TOPIC_ALREADY_EXISTS:
-        return result.with_message(f"{result.message}; this call may have created it, as an earlier response was lost")
-    return result
 
 
 def _single_result(results: Mapping[str, ResultT | KafkaError], name: str) -> ResultT:

@@ -1,6 +1,7 @@
 """Helpers shared by all admin calls: request routing, timeouts, retries and error conversion."""
 
 import asyncio
+import re
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from types import TracebackType
 from typing import Final, Self, TypeVar
@@ -10,7 +11,9 @@ from client.errors import error_code, failure
 from client.group.coordinator import COORDINATOR_RETRIABLE, CoordinatorAddress
 from client.group.membership import COORDINATOR_LOST
 from client.network.client import Cluster
+from client.network.connection import Connection
 from client.network.retry import Deadline
+from client.network.sent_changes import on_change_sent
 from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.schema import Request, Response
 
@@ -21,6 +24,8 @@ ResponseT = TypeVar("ResponseT", bound=Response)
 _RESPONSE_MARGIN_MS: Final = 500
 #: Maximum number of concurrent requests when a call covers several groups or transactions.
 _CONCURRENCY_MAX: Final = 16
+#: The names of the admin APIs that only read. Any other may change something.
+_READING_API: Final = re.compile("Describe|^List|^ApiVersions|^Export|^Metadata|Fetch")
 
 
 class AdminCalls:
@@ -58,9 +63,14 @@ class AdminCalls:
     def _broker_timeout_ms(self, deadline: Deadline) -> int:
         return max(1, self._request_timeout_ms(deadline) - _RESPONSE_MARGIN_MS)
 
+    async def _send(self, connection: Connection, request: Request[ResponseT], deadline: Deadline) -> ResponseT:
+        if not _READING_API.search(request.api.name) and not getattr(request, "validate_only", False):
+            on_change_sent()
+        return await connection.call(request, timeout_ms=self._request_timeout_ms(deadline))
+
     async def _call_controller(self, request: Request[ResponseT], deadline: Deadline) -> ResponseT:
         connection = await self._cluster.controller_connection(deadline)
-        return await connection.call(request, timeout_ms=self._request_timeout_ms(deadline))
+        return await self._send(connection, request, deadline)
 
     async def _call(self, node_id: int | None, request: Request[ResponseT], deadline: Deadline) -> ResponseT:
         """Send a request to the given broker, or to any broker if `node_id` is None."""
@@ -69,13 +79,13 @@ class AdminCalls:
         else:
             await self._cluster.refresh_if_stale(deadline)
             connection = await self._cluster.connection(node_id)
-        return await connection.call(request, timeout_ms=self._request_timeout_ms(deadline))
+        return await self._send(connection, request, deadline)
 
     async def _call_coordinator(
         self, coordinator: CoordinatorAddress, request: Request[ResponseT], deadline: Deadline
     ) -> ResponseT:
         connection = await coordinator.connection(deadline)
-        return await connection.call(request, timeout_ms=self._request_timeout_ms(deadline))
+        return await self._send(connection, request, deadline)
 
     def _check(self, number: int, subject: str, coordinator: CoordinatorAddress, detail: str | None = None) -> None:
         """Raise the error code of a coordinator's response, and forget the coordinator if it has moved."""

@@ -16,6 +16,7 @@ from client.group.coordinator import Coordinator
 from client.group.membership import Identity
 from client.group.protocol import PROTOCOL_TYPE, by_topic, decode_assignment, decode_subscription
 from client.network.retry import TRANSIENT, Deadline
+from client.network.sent_changes import on_change_sent
 from client.offsets import EARLIEST, LATEST, READ_UNCOMMITTED, OffsetAndMetadata, list_offsets
 from cluster.errors import ErrorCode, KafkaError
 from cluster.former_names import add_former_names
@@ -221,6 +222,8 @@ class GroupAdmin(AdminCalls):
         coordinator = Coordinator(self._cluster, group_id)
 
         async def attempt() -> dict[TopicPartition, KafkaError | None]:
+            await coordinator.connection(deadline)
+            on_change_sent()
             results = await coordinator.commit_once(Identity(group_id), offsets, deadline)
             for error in results.values():
                 if error is not None and error.code in TRANSIENT:

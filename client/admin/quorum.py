@@ -133,7 +133,7 @@ class QuorumAdmin(AdminCalls):
 
     async def _probe(self, endpoint: Endpoint, deadline: Deadline) -> _Probe | KafkaError:
         """Describe the quorum through one broker. Return only an error if that broker is unreachable."""
-        cluster = Cluster(self._cluster.config)
+        cluster = Cluster(self._cluster.config, clock=self._cluster.clock, rng=self._cluster.rng)
         cluster.prefer(endpoint, self._cluster)
         async with QuorumAdmin(cluster=cluster) as admin:
             try:

@@ -278,9 +278,7 @@ class TransactionAdmin(AdminCalls):
 
         async def attempt() -> None:
             connection, _ = await self._cluster.leader_connection(partition, deadline)
-            response = await connection.call(
-                WriteTxnMarkersRequest(markers=[marker]), timeout_ms=self._request_timeout_ms(deadline)
-            )
+            response = await self._send(connection, WriteTxnMarkersRequest(markers=[marker]), deadline)
             codes = [item.error_code for each in response.markers for topic in each.topics for item in topic.partitions]
             for code in codes or [ErrorCode.UNKNOWN_SERVER_ERROR]:
                 if code != ErrorCode.NONE:

@@ -32,6 +32,7 @@ from client.network.dialer import Dialer, identify
 from client.network.metadata import Broker, ClusterDescription, MetadataCache, TopicMetadata
 from client.network.problem_log import ProblemLog
 from client.network.retry import STALE_METADATA, TRANSIENT, TRANSIENT_OR_UNKNOWN_TOPIC, Backoff, Deadline
+from client.network.sent_changes import SentChanges
 from client.network.stalls import StallWatch
 from client.network.topics_in_use import TopicsInUse
 from cluster.errors import ErrorCode, KafkaError
@@ -178,17 +179,38 @@ class Cluster:
         attempt: Callable[[], Awaitable[T]],
         deadline: Deadline,
         retry_on: Collection[ErrorCode] = TRANSIENT,
+        changes: SentChanges | None = None,
     ) -> T:
         """Return the result of `attempt`, retrying while it raises an error in `retry_on`.
 
-        At the deadline, raises the error of the last attempt that the deadline did not interrupt.
+        At the deadline, raises the error of the last attempt that the deadline did not interrupt. If an attempt may
+        have changed something, the raised error, or each error in a dict of results, says so. A caller that keeps
+        errors elsewhere passes `changes`.
         """
+        changes = changes or SentChanges()
+        try:
+            return changes.explain(await self._retry(attempt, deadline, retry_on, changes))
+        except ClientError as error:
+            if (explained := changes.explain(error)) is error:
+                raise
+            raise explained from error.__cause__
+
+    async def _retry(
+        self,
+        attempt: Callable[[], Awaitable[T]],
+        deadline: Deadline,
+        retry_on: Collection[ErrorCode],
+        changes: SentChanges,
+    ) -> T:
         backoff = self.backoff()
         previous_error: KafkaError | None = None
         while True:
             try:
-                return await _within(deadline, attempt)
+                with changes.attempt():
+                    return await _within(deadline, attempt)
             except KafkaError as error:
+                if error.code in retry_on:
+                    changes.on_retriable(error)
                 if error.code in STALE_METADATA:
                     self._stale = True
                 delay_ms = backoff.next_ms()

@@ -8,6 +8,7 @@ from client.errors import failure
 from client.network.client import Cluster
 from client.network.connection import Connection
 from client.network.retry import Deadline
+from client.network.sent_changes import SentChanges
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 
@@ -59,10 +60,11 @@ async def ask_leaders(
         for unresolved in retriable_errors().values():
             raise unresolved
 
+    changes = SentChanges()
     try:
-        await cluster.retrying(attempt, deadline, retry_on)
+        await cluster.retrying(attempt, deadline, retry_on, changes)
     except KafkaError as error:
         # The deadline passed. If it interrupted the first attempt, some partitions have no errors of their own.
         for partition in partitions:
             results.setdefault(partition, error)
-    return {partition: results[partition] for partition in sorted(partitions)}
+    return changes.explain({partition: results[partition] for partition in sorted(partitions)})

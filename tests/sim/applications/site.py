@@ -86,7 +86,7 @@ class _NoObserver(Observer):
 
 
 class Site:
-    def __init__(self, seed):
+    def __init__(self, seed, properties=()):
         self.rng = Random(seed)
         scenario = replace(
             draw(0, 1.0),
@@ -95,7 +95,7 @@ class Site:
             sync_s=(0.001, 0.002),
             raft_heartbeat_ms=300,
             snapshot_entries=10_000,
-            properties=_PROPERTIES,
+            properties=_PROPERTIES | dict(properties),
         )
         self.world = World(scenario)
         self.world.observer = _NoObserver()

@@ -22,7 +22,14 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.records.record import NewRecord, build_batch
 from cluster.wire.messages.list_offsets import LIST_OFFSETS, ListOffsetsRequest, ListOffsetsResponse
-from cluster.wire.messages.topics import CREATE_TOPICS, DELETE_TOPICS, CreatableTopicResult, CreateTopicsResponse
+from cluster.wire.messages.metadata import METADATA
+from cluster.wire.messages.topics import (
+    CREATE_PARTITIONS,
+    CREATE_TOPICS,
+    DELETE_TOPICS,
+    CreatableTopicResult,
+    CreateTopicsResponse,
+)
 from cluster.wire.messages.transactions import DESCRIBE_PRODUCERS, LIST_TRANSACTIONS, ProducerState
 from cluster.wire.schema import Api
 from tests.unit.client.fake_cluster import FakeBroker, FakeCluster, InjectedFault, answer_list_offsets
@@ -100,8 +107,32 @@ def test_each_topic_of_a_call_has_its_own_result() -> None:
 def test_topic_exists_after_a_lost_response_notes_that_the_first_attempt_may_have_created_it() -> None:
     async def scenario(fake: FakeCluster, admin: Admin) -> None:
         fake.script(CREATE_TOPICS, InjectedFault.CLOSE_AFTER)
-        with pytest.raises(ClientError, match="this call may have created it, as an earlier response was lost"):
+        with pytest.raises(ClientError, match="this call may have succeeded"):
             await admin.create_topic(NewTopic(name="orders"))
+
+    run(scenario)
+
+
+def test_the_error_of_a_retry_gives_no_advice_that_assumes_a_failure() -> None:
+    async def scenario(fake: FakeCluster, admin: Admin) -> None:
+        fake.add_topic("orders")
+        fake.script(CREATE_PARTITIONS, InjectedFault.CLOSE_AFTER)
+        with pytest.raises(ClientError, match="may have succeeded") as raised:
+            await admin.create_partitions("orders", 2)
+        assert raised.value.advice.startswith("check whether it has taken effect")
+        assert "more than the current" not in raised.value.advice
+
+    run(scenario)
+
+
+@pytest.mark.parametrize("lost", ["lookup", "validation"])
+def test_an_error_has_no_note_if_no_earlier_attempt_can_have_changed_anything(lost) -> None:
+    async def scenario(fake: FakeCluster, admin: Admin) -> None:
+        fake.add_topic("orders")
+        fake.script(METADATA if lost == "lookup" else CREATE_TOPICS, InjectedFault.CLOSE_AFTER)
+        with pytest.raises(ClientError, match="TOPIC_ALREADY_EXISTS") as raised:
+            await admin.create_topic(NewTopic(name="orders"), validate_only=lost == "validation")
+        assert "may have" not in str(raised.value)
 
     run(scenario)
 
