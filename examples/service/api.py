@@ -1,5 +1,9 @@
-"""A web service that queues jobs. It responds only after the in-sync replicas have stored the job."""
+"""A web service that queues jobs, and sends a receipt for each one in the background.
 
+It responds only after the in-sync replicas have stored the job.
+"""
+
+import asyncio
 import os
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -7,20 +11,35 @@ from contextlib import asynccontextmanager
 from fastapi import FastAPI, HTTPException, Request
 from pydantic import BaseModel
 
-from blumfeld import Json, KafkaError, Producer
+from blumfeld import Consumer, ConsumerRecord, Json, KafkaError, Producer
 
 
 class Job(BaseModel):
     number: int
 
 
+async def send_receipt(record: ConsumerRecord[bytes, Job]) -> None:
+    await asyncio.sleep(0.01)  # call a mail service here
+    print("sent a receipt for", record.value, flush=True)
+
+
 @asynccontextmanager
 async def lifespan(app: FastAPI) -> AsyncIterator[None]:
     servers = os.environ.get("KAFKA_BOOTSTRAP_SERVERS", "127.0.0.1:19092,127.0.0.1:19093,127.0.0.1:19094")
     # One producer serves all requests. Leaving the block flushes it.
-    async with Producer[str, Job](bootstrap_servers=servers, value_serializer=Json(Job)) as producer:
-        app.state.producer = producer
-        yield
+    producer = Producer[str, Job](bootstrap_servers=servers, value_serializer=Json(Job))
+    consumer = Consumer(
+        bootstrap_servers=servers, group_id="receipts", auto_offset_reset="earliest", value_deserializer=Json(Job)
+    )
+    async with producer, consumer:
+        app.state.producer, app.state.consumer = producer, consumer
+        consumer.subscribe(os.environ.get("QUEUE", "jobs"))
+        receipts = asyncio.create_task(consumer.run(send_receipt))
+        try:
+            yield
+        finally:
+            consumer.stop()
+            await receipts
 
 
 app = FastAPI(lifespan=lifespan)
@@ -34,3 +53,12 @@ async def queue_job(job: Job, request: Request) -> dict[str, int]:
     except KafkaError as error:
         raise HTTPException(503, str(error)) from error
     return {"partition": stored.partition, "offset": stored.offset}
+
+
+@app.get("/health")
+async def health(request: Request) -> dict[str, str | int]:
+    """Fail if no broker responds, a receipt hangs, or `run` has raised an exception."""
+    health = request.app.state.consumer.health()
+    if health.trouble is not None:
+        raise HTTPException(503, str(health.trouble))
+    return {"membership": health.membership, "lag": sum(each.lag or 0 for each in health.partitions.values())}

@@ -3,6 +3,7 @@
 import gc
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -10,7 +11,9 @@ from pathlib import Path
 
 import pytest
 
+from client import sync
 from tests.e2e.harness import running_cluster
+from tests.e2e.worker_programs import check_workers
 from tests.levels import ALL, LEVEL_VARIABLE
 from tests.sim.applications import threads
 
@@ -92,3 +95,16 @@ def test_a_program_that_gets_a_signal_has_copied_all_that_it_commits(bootstrap, 
         committed = consumer.committed([partition])[partition].offset
     assert topics.stored(topics.other) == sent == list(range(len(sent)))
     assert len(sent) - 30 <= committed <= len(sent)
+
+
+def test_workers_keep_the_order_of_keys_and_replay_sends_their_dead_letters_back(bootstrap, tmp_path):
+    topic = check_workers(bootstrap, tmp_path, "classic")
+    command = [sys.executable, "-P", "-m", "blumfeld", "replay", f"{topic}.dead", "-b", bootstrap]
+    listing = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
+    assert re.search(rf"{topic} +OSError: the database is down", listing)
+    assert re.search(rf"{topic} +DeserializationError", listing)
+    subprocess.run([*command, "--error", "database", "--send"], check=True)
+    with sync.Consumer(bootstrap_servers=bootstrap, group_id=topic) as consumer:
+        consumer.assign([(topic, number) for number in range(4)])
+        record = next(consumer)
+    assert (record.key, record.value, record.headers) == (b"34", b"1234", ())

@@ -28,7 +28,7 @@ def test_the_tutorial_keeps_four_records_and_loses_one(tmp_path):
 def test_the_service_passes_its_own_tests():
     """A newcomer has no pytest-xdist, which the repository's own settings need."""
     command = (sys.executable, "-B", "-m", "pytest", "-p", "no:cacheprovider", "-p", "no:xdist")
-    assert "1 passed" in run(EXAMPLES / "service", *command)
+    assert "2 passed" in run(EXAMPLES / "service", *command)
 
 
 def test_each_order_is_billed_once_although_the_program_is_killed(tmp_path):

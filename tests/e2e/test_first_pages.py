@@ -28,9 +28,9 @@ def test_the_examples_of_the_readme_and_the_client_page_run_in_order(tmp_path):
     try:
         assert run_page("README.md", tmp_path, port).splitlines().count("hello") == 1
         output = run_page("docs/client.md", tmp_path, port)
-        assert re.search(r"^\d \d b'\w+'$", output, re.MULTILINE)
+        assert "RecordMetadata(topic='orders'" in output
         assert re.search(r"^packed b.*^copied b", output, re.MULTILINE | re.DOTALL)
-        assert "User:carol" in output
+        assert "{'carol': None}" in output
         assert "item='tea' count=2" in output
     finally:
         for cluster in (*tmp_path.glob("*/cluster.json"), *default_directory().glob("cluster.json")):

@@ -18,6 +18,7 @@ from client.config import Setting
 from client.producer.partitioner import crc32_partitioner, partition_for_key
 from cluster.errors import ErrorCode, KafkaError
 from tests.e2e.harness import running_cluster
+from tests.e2e.worker_programs import check_workers
 from tests.interop.apache_kafka import running_kafka
 from tests.interop.console import tool
 from tests.interop.programs import run_program
@@ -621,3 +622,8 @@ def test_explicit_acknowledgements_are_committed_across_an_aborted_transaction(b
             found = consumer.committed([partition])[partition]
             assert found is not None
             assert offset_min <= found.offset <= offset_max
+
+
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_workers_keep_the_order_of_keys_and_lose_no_record(bootstrap, protocol, tmp_path):
+    check_workers(bootstrap, tmp_path, protocol)

@@ -206,23 +206,20 @@ class Worker:
                 self._wake_if_room()
 
     async def _give_up(self, job: Job, error: Exception) -> None:
-        is_written = False
-        attempts = count(job.attempts, "attempt")
-        error.add_note(f"run() has given up {_place(job)} after {attempts}, and has not committed that record")
-        try:
-            if self._dead_letters is None:
-                error.add_note("-> fix the handler, or pass dead_letter_topic to continue after such records")
-                self._fail(error)
-            else:
+        is_written, note = False, "-> fix the handler, or pass dead_letter_topic to continue after such records"
+        if self._dead_letters is not None:
+            try:
                 await self._dead_letters.write(job.record, error, job.attempts)
                 is_written = True
                 self._warn_of_failure(job, error, f"is now in the dead-letter topic {self._dead_letters.topic}")
-        except (Exception, asyncio.CancelledError) as write_error:
-            error.add_note(f"its dead letter could not be written: {describe_exception(write_error)}")
-            if not job.is_revoked and not self.has_ended:
-                self._fail(error)
-        finally:
-            self._finish(job, is_done=is_written)
+            except (Exception, asyncio.CancelledError) as write_error:
+                note = f"its dead letter could not be written: {describe_exception(write_error)}"
+        if not (is_written or job.is_revoked or self.has_ended or self.failure is not None):
+            attempts = count(job.attempts, "attempt")
+            error.add_note(f"run() has given up {_place(job)} after {attempts}, and has not committed that record")
+            error.add_note(note)
+            self._fail(error)
+        self._finish(job, is_done=is_written)
 
     def _schedule_retry(self) -> None:
         if self._retry_timer is not None:
