@@ -10,13 +10,15 @@ from client.admin.access_checks import AccessCheck
 from client.admin.admin import Admin
 from cluster.diagnostics.printable import one_line
 from cluster.errors import KafkaError
-from cluster.security.acls import Access, AccessReason, AclOperation, AclResourceType
+from cluster.security.acls import WILDCARD, Access, AccessReason, Acl, AclOperation, AclResourceType, PatternType
 from testkit.local.denial_log import TLS, FailedConnection
 from tools.mirror.schema_ids import SCHEMAS_TOPIC
 from tools.reports import access as reports
 from tools.security.acl_rules import operation_name
 from tools.target import Target
 
+_TOPIC: Final = AclResourceType.TOPIC
+_WRITES_MAX: Final = 20
 _KNOWN_USER: Final = re.compile(r"wrong password for user '(.*)'")
 #: The fix for each reason that contains the text. The other reasons name their own.
 _FIXES: Final = {
@@ -41,7 +43,8 @@ class Denial:
     operation: str | None = None
     resource_type: str | None = None
     resource_name: str | None = None
-    #: The commands that would allow the request. For "describe" they are alternatives, the producer's first.
+    #: The commands that would allow the request. Unless they remove deny entries, they are alternatives, of which
+    #: the first is for a producer.
     commands: tuple[str, ...] = ()
     _lines: tuple[str, ...] = ()
 
@@ -55,33 +58,65 @@ class Denial:
 async def explain(recorded: Sequence[Access | FailedConnection], target: Target | None) -> list[Denial]:
     """Ask the cluster at `target`, if a node runs, which entries decide the denied accesses."""
     accesses = [each for each in recorded if isinstance(each, Access)]
-    checks = {}
+    checks: list[AccessCheck] = []
+    acls: list[Acl] = []
     if target is not None and accesses:
         with suppress(KafkaError):
             async with Admin(target.config()) as admin:
-                checks = {each.access: each for each in await admin.check_access(accesses)}
-    return denials_of(recorded, checks)
+                acls = await admin.describe_acls()
+                checks += await admin.check_access(accesses)
+                checks += await admin.check_access(_possible_writes(accesses, acls))
+    return denials_of(recorded, {each.access: each for each in checks}, acls)
 
 
-def denials_of(recorded: Sequence[Access | FailedConnection], checks: Mapping[Access, AccessCheck]) -> list[Denial]:
-    # The schema registry causes this denial whenever it checks the permissions of a user.
-    shown = [each for each in recorded if each[2:] != (AclOperation.DESCRIBE, AclResourceType.TOPIC, SCHEMAS_TOPIC)]
-    accesses = [each for each in shown if isinstance(each, Access)]
+def denials_of(
+    recorded: Sequence[Access | FailedConnection], checks: Mapping[Access, AccessCheck], acls: Sequence[Acl] = ()
+) -> list[Denial]:
+    writes = _possible_writes([each for each in recorded if isinstance(each, Access)], acls)
     return [
-        _of_access(each, checks.get(each), accesses) if isinstance(each, Access) else _of_connection(each)
-        for each in shown
+        _of_access(each, checks, writes) if isinstance(each, Access) else _of_connection(each)
+        for each in recorded
+        if not _is_of_the_registry(each)
     ]
 
 
-def _of_access(access: Access, check: AccessCheck | None, others: Sequence[Access]) -> Denial:
-    if check is None:
+def _is_of_the_registry(denial: Access | FailedConnection) -> bool:
+    """The schema registry causes this denial whenever it checks the permissions of a user."""
+    return denial[2:] == (AclOperation.DESCRIBE, _TOPIC, SCHEMAS_TOPIC)
+
+
+def _possible_writes(denied: Sequence[Access], acls: Sequence[Acl]) -> list[Access]:
+    """Return what the producers that were denied IdempotentWrite may have been about to write.
+
+    A producer looks up its topic. So either that was denied too, or the user has an entry for the topic.
+    """
+    writes = []
+    for producer in (each for each in denied if each.operation is AclOperation.IDEMPOTENT_WRITE):
+        lookups = [each for each in denied if each.operation is AclOperation.DESCRIBE and not _is_of_the_registry(each)]
+        entries = [each for each in acls if each.pattern_type is PatternType.LITERAL]
+        named: list[Access | Acl] = [*lookups, *entries]
+        writes += [
+            producer._replace(operation=AclOperation.WRITE, resource_type=_TOPIC, resource_name=each.resource_name)
+            for each in named
+            if (each.principal, each.resource_type) == (producer.principal, _TOPIC) and each.resource_name != WILDCARD
+        ]
+    return list(dict.fromkeys(writes))[:_WRITES_MAX]
+
+
+def _of_access(access: Access, checks: Mapping[Access, AccessCheck], writes: Sequence[Access]) -> Denial:
+    def check_of(each: Access) -> AccessCheck:
+        return checks.get(each) or AccessCheck(access=each, reason=AccessReason.NO_ALLOW_ENTRY, entries=())
+
+    check = check_of(access)
+    if access not in checks:
         reason = "the deciding entry is unknown, because no broker has responded"
-        check = AccessCheck(access=access, reason=AccessReason.NO_ALLOW_ENTRY, entries=())
     elif check.reason.is_allowed:
         reason = f"it is allowed now: {reports.reason_text(check)}"
+    elif access.operation is AclOperation.IDEMPOTENT_WRITE:
+        reason = "an idempotent producer needs write on a topic, and the user may write to none"
     else:
         reason = reports.reason_text(check)
-    cures = reports.cures_by_purpose(check, others)
+    cures = reports.cures_by_purpose(check, [check_of(each) for each in writes if each.principal == access.principal])
     return Denial(
         kind="acl",
         reason=reason,

@@ -89,12 +89,17 @@ def test_a_client_writes_only_its_topics_until_the_printed_command_has_run(clust
     assert [each.value for each in cluster.read(name, 1)] == [b"tea"]
 
 
-def test_a_producer_without_any_permission_passes_after_the_first_printed_command(cluster):
-    user = cluster.create_user("nothing")
+@pytest.mark.parametrize("case", ["no-entry", "reader", "reader-of-no-topic", "deny-entry"])
+def test_a_producer_that_may_write_to_no_topic_passes_after_the_first_printed_command(cluster, case):
+    user = cluster.create_user(case, read=[case] * ("reader" in case), write=[case] * (case == "deny-entry"))
+    if case == "reader":
+        cluster.send(case, "first")
+    if case == "deny-entry":
+        apply(cluster, f"blumfeld acl add --deny-principal {case} --operation write --topic {case}")
     with pytest.raises(KafkaError):
-        send_with_ours(user, "first")
-    apply(cluster, cluster.denials()[0].commands[0])
-    send_with_ours(user, "first")
+        send_with_ours(user, case)
+    apply(cluster, next(each for each in cluster.denials() if each.kind == "acl").commands[0])
+    send_with_ours(user, case)
 
 
 def test_the_permissions_suffice_for_a_transactional_copy(cluster):

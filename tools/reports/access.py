@@ -31,7 +31,8 @@ _REASONS: Final = {
 }
 #: For these, a right on either of the two is enough.
 _ON_TOPIC_OR_CLUSTER: Final = (AclOperation.CREATE, AclOperation.IDEMPOTENT_WRITE)
-_OF_PRODUCERS: Final = (AclOperation.DESCRIBE, AclOperation.WRITE)
+#: A producer needs these before it sends a record.
+_OF_A_TOPIC_LOOKUP: Final = (AclOperation.DESCRIBE, AclOperation.CREATE)
 #: What consumers and transactional producers need after Describe. Each of these operations includes Describe.
 _IMPLYING_DESCRIBE: Final = {
     AclResourceType.TOPIC: AclOperation.READ,
@@ -102,28 +103,32 @@ def cures(check: AccessCheck) -> list[str]:
     return list(map(_cure_command, curing_entries(check)))
 
 
-def cures_by_purpose(check: AccessCheck, others: Iterable[Access]) -> list[tuple[str, str]]:
+def cures_by_purpose(check: AccessCheck, writes: Iterable[AccessCheck]) -> list[tuple[str, str]]:
     """Like `cures`, with the purpose of each command, and with commands that also allow the client's next request.
 
-    A client stops at its first denial, which is often Describe or IdempotentWrite. `others` are the denials of the
-    same time, which may name a producer's topics.
+    A client stops at its first denial, which is often Describe, Create or IdempotentWrite. The last names no topic,
+    so `writes` are the checks of Write on the topics that the user's producer may have meant.
     """
     access = check.access
 
-    def producing(topic: str) -> tuple[str, str]:
-        return "to write", _command("add", "--allow-principal", access.principal, "--producer", "--topic", topic)
+    def producing(topic: str) -> str:
+        return _command("add", "--allow-principal", access.principal, "--producer", "--topic", topic)
 
     if _needs_only_a_topic(check):
-        own = (each for each in others if each.principal == access.principal and each.operation in _OF_PRODUCERS)
-        topics = dict.fromkeys(each.resource_name for each in own if each.resource_type is AclResourceType.TOPIC)
-        return [producing(name) for name in topics or ["TOPIC"] if name != WILDCARD]
+        return [
+            (f"to write to {each.access.resource_name}", command)
+            for each in writes
+            for command in (cures(each) if each.entries else [producing(each.access.resource_name)])
+        ] or [("to write, with the producer's topic as TOPIC", producing("TOPIC"))]
     entries = curing_entries(check)
-    if not entries or check.reason is AccessReason.DENY_ENTRY or access.operation is not AclOperation.DESCRIBE:
+    if not entries or check.reason is AccessReason.DENY_ENTRY:
         return [("to allow it", command) for command in cures(check)]
-    wider = [producing(access.resource_name)] if access.resource_type is AclResourceType.TOPIC else []
-    if operation := _IMPLYING_DESCRIBE.get(access.resource_type):
+    wider = []
+    if access.resource_type is AclResourceType.TOPIC and access.operation in _OF_A_TOPIC_LOOKUP:
+        wider.append(("to write", producing(access.resource_name)))
+    if access.operation is AclOperation.DESCRIBE and (operation := _IMPLYING_DESCRIBE.get(access.resource_type)):
         wider.append((f"to {_name(operation)}", _cure_command(replace(entries[0], operation=operation))))
-    return [*wider, ("to describe", _cure_command(entries[0]))]
+    return [*wider, (f"only to {_name(access.operation)}" if wider else "to allow it", _cure_command(entries[0]))]
 
 
 def entry_as_json(acl: Acl) -> dict[str, str]:
