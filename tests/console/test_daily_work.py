@@ -75,9 +75,7 @@ def check_contrast(page, axe, name):
 def test_the_first_page_leads_with_the_lagging_groups_and_folds_the_test_load_away(console, page):
     page.goto(console.url)
     groups = page.get_by_role("region", name="Most lagging groups")
-    expect(groups.locator("tbody tr")).to_have_text(
-        [re.compile(r"^sink.*300$"), re.compile(r"^shipping.*at least 50$")]
-    )
+    expect(groups.locator("tbody tr")).to_have_text([re.compile(r"^sink.*300$"), re.compile(r"^shipping.*50 to 200$")])
     assert groups.bounding_box()["y"] < page.get_by_role("region", name="Nodes").bounding_box()["y"]
     expect(button(page, "Start test load")).to_be_hidden()
     page.get_by_text("Test load", exact=True).click()
@@ -86,7 +84,7 @@ def test_the_first_page_leads_with_the_lagging_groups_and_folds_the_test_load_aw
 
 def test_a_topic_opens_with_its_figures_and_keeps_rare_actions_in_a_menu(console, page):
     page.goto(f"{console.url}#/topics/orders/groups")
-    figures = {"Records": "300", "Retention": "7 days", "Replication": "3 replicas", "Consumer lag": "at least 50"}
+    figures = {"Records": "300", "Retention": "7 days", "Replication": "3 replicas", "Consumer lag": "50 to 200"}
     for label, text in (figures | {"Size": re.compile(r"KiB$")}).items():
         expect(stat(page, label)).to_have_text(text)
     expect(page.get_by_role("row", name="sink").get_by_role("cell").last).to_have_text("0")
@@ -180,6 +178,11 @@ def test_an_outage_is_a_short_list_with_one_step_and_the_brokers_show_their_stat
     assert 2 <= banner.get_by_role("listitem").count() <= 4
     expect(row).to_contain_text(re.compile("down|not responding"))
     problems = check_contrast(page, axe, "outage")
+    page.get_by_role("link", name="Groups").click()
+    expect(page.get_by_text(re.compile("this page cannot be loaded: no", re.IGNORECASE))).to_be_visible(timeout=60_000)
+    expect(page.get_by_text("Loading…")).to_be_hidden()
+    page.goto(f"{console.url}#/brokers/3")
+    expect(row).to_be_visible()
     lab[0].kill(1)
     expect(row).to_contain_text("unknown")
     assert not problems + check_contrast(page, axe, "unreachable")

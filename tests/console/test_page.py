@@ -601,6 +601,7 @@ def test_a_partition_without_a_leader_is_named_and_the_others_are_shown(lab, pag
         expect(page.get_by_role("row", name="single 3 1 unknown")).to_be_visible()
         page.goto(f"{console.url}#/groups/singles")
         expect(stat(page, "Lag")).to_have_text("at least 1")
+        expect(page.locator("a.verdict")).to_have_text(re.compile(r"^no writes to \d+ partitions?$"))
         expect(page.get_by_text("The end offset of single/1 is unknown")).to_be_visible()
         expect(page.get_by_text("The lag leaves out single/2")).to_be_visible()
     finally:

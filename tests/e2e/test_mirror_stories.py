@@ -331,6 +331,23 @@ def test_groups_that_the_source_may_hide_stop_the_switch_unless_they_are_named_o
     assert [each.offset for each in new.admin.list_group_offsets("audit").values()] == [3, 3]
 
 
+@pytest.mark.parametrize("hidden", ["*", "payroll"])
+def test_a_mirror_warns_if_acls_may_hide_topics(guarded, new, hidden):
+    def warns(*options):
+        return "topics may be missing" in command(guarded, new, "--dry-run", *options).output
+
+    guarded.fill("open")
+    assert not warns()
+    if hidden == "*":
+        acls = [right("*"), entry("ANONYMOUS", AclOperation.ALL, AclResourceType.TOPIC, "open")]
+    else:
+        allowed = entry("ANONYMOUS", AclOperation.ALL, AclResourceType.TOPIC, hidden)
+        acls = [replace(allowed, permission=Permission.DENY)]
+    guarded.admin.create_acls(acls)
+    wait_for(lambda: warns() or None, "the warning")
+    assert not warns("--topic", "open")
+
+
 def test_replays_that_the_user_may_not_read_leave_the_copied_records_in_doubt(guarded, new):
     guarded.fill("replayed")
     guarded.fill("_blumfeld_replays")

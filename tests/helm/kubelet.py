@@ -64,10 +64,9 @@ class Kubelet:
         addresses = {"type": "host-local", "ranges": [[{"subnet": subnet, "gateway": gateway}]]}
         plugins = [{"type": "bridge", "bridge": "cni0", "ipam": addresses}]
         (self.directory / "cni").mkdir(exist_ok=True)
-        (new := self.directory / "new").write_text(
-            json.dumps({"cniVersion": "0.4.0", "name": "pods", "plugins": plugins})
-        )
-        new.replace(self.directory / "cni/pods.conflist")
+        # containerd notices a write, but not a file that is renamed into place.
+        config = {"cniVersion": "0.4.0", "name": "pods", "plugins": plugins}
+        (self.directory / "cni/pods.conflist").write_text(json.dumps(config))
 
     def process_id(self, pod):
         """Return the first process of a pod's running container, or None."""

@@ -103,7 +103,11 @@ def main(directory, arguments):
         child = _start(directory, arguments)
     except OSError as error:
         _exec_pytest(directory, arguments, f"the machine refuses to run an unprivileged user in namespaces: {error}")
-    return os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+    status = os.waitpid(child, 0)[1]
+    # The unpacked images are large, and their mounts have ended only now.
+    for images in directory.glob("tests/*/lib/containerd"):
+        shutil.rmtree(images, ignore_errors=True)
+    return os.waitstatus_to_exitcode(status)
 
 
 if __name__ == "__main__":
