@@ -35,6 +35,7 @@ class Step(NamedTuple):
 TOPICS, GROUPS = ("orders", "ordrs", "orders,bills"), ("billing", "biling", "billing,shipping")
 USERS, NODES = ("alice", "alce", "alice,bob"), ("1", "7", "1,1")
 DATA = ("other/node-1/data", "other/nod-1/data", "other/node-1/data,other/node-1/data")
+MIRRORED, READERS = ("staying", "stayng", "moving,staying"), ("readers", "readrs", "readers,readers")
 SWITCH = "mirror --from SOURCE --switch"
 STEPS = [
     Step("topic delete {}", TOPICS),
@@ -74,12 +75,13 @@ STEPS = [
     Step("backup copy --topic {}", TOPICS),
     Step("backup copy --exclude-topic {}", TOPICS, only_warns=True),
     Step("restore {}", ("other", "othr", "other,other")),
-    Step(SWITCH + " --topic moving --topic {}", ("staying", "stayng", "moving,staying")),
-    Step(SWITCH + " --exclude-topic {}", ("staying", "stayng", "moving,staying")),
-    Step(SWITCH + " --group readers --group {}", ("readers", "readrs", "readers,readers")),
-    Step(SWITCH + " --force --topic moving --topic {}", ("staying", "stayng", "moving,staying")),
-    Step(SWITCH + " --topic first --exclude-group {}", ("readers", "readrs", "readers,readers"), only_warns=True),
-    Step("mirror --from SOURCE --dry-run --group {}", ("readers", "readrs", "readers,readers"), only_warns=True),
+    Step(SWITCH + " --topic moving --topic {}", MIRRORED),
+    Step(SWITCH + " --exclude-topic {}", MIRRORED),
+    Step(SWITCH + " --group readers --group {}", READERS),
+    Step(SWITCH + " --force --topic moving --topic {}", MIRRORED),
+    Step(SWITCH + " --topic first --exclude-group {}", READERS, only_warns=True),
+    Step(SWITCH + " --force --topic first --group {}", READERS, only_warns=True),
+    Step("mirror --from SOURCE --dry-run --group {}", READERS, only_warns=True),
     Step("salvage undo {}", TOPICS),
     Step("salvage records other/node-1/data --topic {}", TOPICS),
     Step("salvage aside {}", DATA, is_offline=True),
@@ -133,8 +135,8 @@ class Clusters:
         lines = ("topic describe orders bills moving staying", "group lag billing shipping", "user list")
         own = "".join(self.succeed(line, self.own) for line in (*lines, "acl list --topic orders", "schema list"))
         other = self.succeed("consume moving --from beginning -e", self.other)
-        # Ages and the free space change by themselves.
-        return re.sub(r"\b[\d.,]+ ?(ms|s|seconds?|minutes?|m|m\d+s|[KMGT]i?B)\b", "", own + other).split()
+        # Ages and the free space change by themselves, and a refused switch may continue the copy.
+        return re.sub(r"\b[\d.,]+ ?(ms|s|m|m\d+s|[KMGT]i?B)\b|; (the )?lag .*", "", own + other).split()
 
 
 @pytest.fixture(scope="module")
@@ -175,7 +177,7 @@ def test_a_name_that_matches_nothing_is_reported(clusters, step):
     for name in step.names[1:]:
         done = clusters.run(step.line.format(name), None if step.is_offline else clusters.own)
         assert isinstance(done.exception, SystemExit | None)
-        assert (name in done.stderr, done.exit_code == 0) == (True, step.only_warns), done.output
+        assert (name in done.output, done.exit_code == 0) == (True, step.only_warns), done.output
     assert clusters.state() == before
 
 

@@ -18,7 +18,7 @@ from cluster.metadata.mirroring import MIRROR_SWITCH, MirrorSource, MirrorSwitch
 from cluster.metadata.topic_names import CONSUMER_OFFSETS, REPLAY_LEDGER
 from tools.backup.calls import BackupAdmin
 from tools.backup.manifest import GroupOffsets, user_topics
-from tools.backup.patterns import ALL_NAMES
+from tools.backup.patterns import ALL_NAMES, unmatched
 from tools.backup.progress import work_through
 from tools.backup.replay_copy import LedgerReader, describe_uneven_replays
 from tools.backup.restore import PRODUCER_ID_MARGIN, raise_first, redelivery_notes, some_of
@@ -122,6 +122,10 @@ async def force_switch(
         report(f"topics, records and commits that the source got {since} may be missing")
         report("groups may read records again, also older ones: their offsets are copied only after all their output")
         await _report_unverified(destination, topics, report, is_partly_moved=is_partly_moved)
+    if options.groups.included:
+        with suppress(KafkaError):
+            for pattern in unmatched(options.groups.included, [it.group_id for it in await destination.list_groups()]):
+                report(f"--group {pattern} matches no group here, so no offsets were copied for it")
     return topics
 
 
@@ -209,7 +213,7 @@ async def _copies_of(
     # `check_all_were_copied` reports the selected topics that the mirror knew, after the others have been switched.
     known = set(mirrored)
     with suppress(KafkaError):
-        if any(unmatched_without_source(options, known)):
+        if unmatched(options.topics.included, mirrored):
             known |= _uncopied(await Ledger(destination).read(), clusters)
     _refuse_unmatched(unmatched_without_source(options, known), report, f"{_NOT_SWITCHED}: ")
     switched = {name for name in mirrored if not is_read_only(image.mirror_state(name))}
