@@ -19,12 +19,14 @@ markdown_extensions: [pymdownx.highlight, pymdownx.superfences, toc: { permalink
 hooks: [docs/site_files.py]
 not_in_nav: |
   /docs/README.md
+  /docs/upgrading-before-0-10.md
   /bench/README.md
   /proto/README.md
   /docs/adr/*
 validation: { omitted_files: warn, unrecognized_links: warn, anchors: warn }
 nav:
   - Home: README.md
+  - Installation: docs/installation.md
   - Testing:
       - docs/testing.md
       - docs/ci.md
@@ -40,7 +42,6 @@ nav:
       - docs/client.md
       - docs/queues.md
       - docs/schemas.md
-      - docs/protobuf-indexes.md
       - docs/schema-records.md
       - docs/rest-proxy.md
       - docs/records.md
@@ -59,7 +60,6 @@ nav:
       - docs/disaster-recovery.md
       - docs/migrating.md
       - docs/upgrading.md
-      - docs/upgrading-before-0-10.md
       - docs/performance.md
       - docs/limits.md
   - Troubleshooting:
@@ -76,9 +76,8 @@ nav:
       - docs/settings.md
       - docs/client-reference.md
       - docs/implicit-commits.md
+      - docs/protobuf-indexes.md
       - docs/protocol.md
-      - docs/unsupported.md
-      - docs/grades.md
       - docs/glossary.md
   - Developing:
       - CONTRIBUTING.md

@@ -49,6 +49,9 @@ def is_free(port):
 # Neither the kernel nor another test hands out these ports while the image is built.
 print(*itertools.islice(filter(is_free, range(18000, 19000)), 5))')
 export PORT_1 PORT_2 PORT_3 CONSOLE_PORT REGISTRY_PORT
+page=$(sed -n '/^cd deploy/,/^```/p' docs/deployment.md | sed '$d')
+quietly "$WORK/page.log" env -u COMPOSE_FILE bash -eo pipefail -c "$page" </dev/null
+"$PYTHON" -m tests.e2e.shown_output docs/deployment.md "$WORK/page.log"
 readme=$(sed -n '/^cd deploy/,/^```/p' README.md | sed '$d')
 quietly "$WORK/readme.log" env -u COMPOSE_FILE bash -eo pipefail -c "$readme" </dev/null
 grep -x hello "$WORK/readme.log"

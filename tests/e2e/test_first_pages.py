@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 
 from testkit.local.free_ports import free_ports
+from tests.e2e.shown_output import assert_shown
 from tests.e2e.test_testing_page import run
 from tools.default_cluster import default_directory
 
@@ -21,6 +22,10 @@ def run_page(page, directory, port):
         text = text.replace("--detach", f"--detach --port {port}")
         output += run(directory, *command, text, KAFKA_BOOTSTRAP_SERVERS=f"127.0.0.1:{port}")
     return output
+
+
+def test_the_installation_page_shows_the_real_output(tmp_path):
+    assert_shown((ROOT / "docs/installation.md").read_text(), run_page("docs/installation.md", tmp_path, 0))
 
 
 def test_the_examples_of_the_readme_and_the_client_page_run_in_order(tmp_path):

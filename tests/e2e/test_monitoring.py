@@ -93,8 +93,7 @@ def test_the_metrics_count_traffic_and_every_node_reports_the_lag_of_the_cluster
 
 def test_every_metric_is_in_the_manual(monitored):
     _, ports, _ = monitored
-    rows = re.findall(r"^\| `(\w+_)` \| (.*?) \|", (ROOT / "docs" / "monitoring.md").read_text(), re.MULTILINE)
-    documented = {prefix + name for prefix, names in rows for name in re.findall(r"`(\w+)`", names)}
+    documented = set(re.findall(r"`(\w+)`", (ROOT / "docs" / "monitoring.md").read_text()))
     text = get(ports[0], "/metrics")[1] + get(ports[0], "/metrics/cluster")[1]
     assert set(re.findall(r"^# TYPE ((?:kafka|blumfeld)_\w+)", text, re.MULTILINE)) - documented == set()
 

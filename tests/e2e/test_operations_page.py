@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from testkit.local.free_ports import free_ports
+from tests.e2e.shown_output import assert_shown
 from tests.e2e.test_testing_page import run
 
 DOCS = Path(__file__).parents[2] / "docs"
@@ -22,7 +23,10 @@ def run_section(directory, heading):
     )
     bootstrap = ",".join(f"127.0.0.1:{port + number}" for number in range(3))
     stop = "trap 'blumfeld down --dir lab || true' EXIT\n"
-    return run(directory, "sh", "-ec", stop + commands, KAFKA_BOOTSTRAP_SERVERS=bootstrap)
+    output = run(directory, "sh", "-ec", stop + commands, KAFKA_BOOTSTRAP_SERVERS=bootstrap)
+    if "```text" in section:
+        assert_shown(section, output)
+    return output
 
 
 @pytest.mark.parametrize(
