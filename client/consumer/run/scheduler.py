@@ -23,7 +23,7 @@ _HEADER_OVERHEAD_BYTES: Final = 150
 class Job:
     """A record, from its poll until it is finished or dropped."""
 
-    __slots__ = ("attempts", "is_revoked", "lane", "number", "partition", "record", "size_bytes")
+    __slots__ = ("attempts", "is_revoked", "lane", "number", "partition", "record", "size_bytes", "started_ms")
 
     def __init__(self, record: ConsumerRecord, number: int, lane: Hashable, size_bytes: int) -> None:
         self.record = record
@@ -35,6 +35,8 @@ class Job:
         self.size_bytes = size_bytes
         #: The attempts that have started.
         self.attempts = 0
+        #: When the first attempt has started.
+        self.started_ms = 0
         #: Whether the partition was revoked while the job was running.
         self.is_revoked = False
 
@@ -57,8 +59,8 @@ class Scheduler:
         #: Heaps, by the job's number and by the time of the retry.
         self._ready: list[tuple[int, Job]] = []
         self._retries: list[tuple[int, int, Job]] = []
-        #: With the time at which each has started, in that order. At most `concurrency`.
-        self.running: dict[Job, int] = {}
+        #: An ordered set of at most `concurrency` jobs.
+        self.running: dict[Job, None] = {}
         #: The size of all jobs, including the running ones of revoked partitions.
         self.size_bytes = 0
         self._partition_bytes: dict[tuple[str, int], int] = {}
@@ -108,9 +110,16 @@ class Scheduler:
         if not self._ready or len(self.running) >= self._options.concurrency:
             return None
         job = heappop(self._ready)[1]
+        if not job.attempts:
+            job.started_ms = now_ms
         job.attempts += 1
-        self.running[job] = now_ms
+        self.running[job] = None
         return job
+
+    def started_by(self, time_ms: int) -> list[Job]:
+        """Return the jobs that had started by then, and are running or wait for a retry. Any thread may call it."""
+        jobs = [*self.running.copy(), *(entry[-1] for entry in self._retries.copy())]
+        return [job for job in jobs if job.started_ms <= time_ms]
 
     def finish(self, job: Job) -> None:
         del self.running[job]

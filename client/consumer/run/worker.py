@@ -6,7 +6,7 @@ ready. The consumer asks the worker, as its `RecordHolder`, before it returns re
 
 import asyncio
 import sys
-from collections.abc import Awaitable, Collection
+from collections.abc import Awaitable, Collection, Iterator
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from client.config import ConsumerConfig
@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from client.consumer.run.dead_letters import DeadLetters
 
 _POLL_MS: Final = 1000
+_REPORT_MS: Final = 500
 #: Handlers that never wait may keep the event loop for so long. Heartbeats and fetches then get these iterations.
 _TURN_MS: Final = 100
 _ITERATIONS_PER_TURN: Final = 10
@@ -65,6 +66,7 @@ class Worker:
         #: From this time on, no job starts until the loop has had its turn.
         self._turn_due_ms = self._clock.now_ms() + _TURN_MS
         self._is_turn_scheduled = False
+        self._next_report_ms = 0
         #: The only task that may poll.
         self.task = asyncio.current_task()
         #: What `run` raises.
@@ -132,8 +134,10 @@ class Worker:
             raise ValueError(f"dead_letter_topic is {letters.topic}, which this consumer reads: choose another topic")
         self._scheduler.add(records)
         self._start_slots()
-        for job, error in self._overdue_jobs():
-            self._cluster.problems.warn(("overdue", job.number), str(error))
+        if self._clock.now_ms() >= self._next_report_ms:
+            self._next_report_ms = self._clock.now_ms() + _REPORT_MS
+            for job, error in self._overdue_jobs():
+                self._cluster.problems.warn(("overdue", job.number), str(error))
 
     def _on_jobs_dropped(self) -> None:
         self._start_slots()
@@ -277,15 +281,15 @@ class Worker:
 
     # Reports.
 
-    def _overdue_jobs(self) -> list[tuple[Job, KafkaError]]:
-        now_ms, overdue = self._clock.now_ms(), list[tuple[Job, KafkaError]]()
-        for job, started_ms in self._scheduler.running.copy().items():
-            if now_ms - started_ms < self._config.max_poll_interval_ms:
-                break
-            reason = f"the handler has been running for {(now_ms - started_ms) // 1000} s, and commits wait for it"
-            advice = "give the handler's calls a timeout, or raise max.poll.interval.ms if it needs that long"
-            overdue.append((job, timed_out(_place(job), reason, advice)))
-        return overdue
+    def _overdue_jobs(self) -> Iterator[tuple[Job, KafkaError]]:
+        now_ms = self._clock.now_ms()
+        for job in self._scheduler.started_by(now_ms - self._config.max_poll_interval_ms):
+            if job.attempts == 1 and job in self._scheduler.running:
+                state, advice = "running", "give its calls a timeout, or raise max.poll.interval.ms"
+            else:
+                state, advice = "retried", "fix the cause of its failures, or pass fewer retries"
+            reason = f"the handler has been {state} for {(now_ms - job.started_ms) // 1000} s, and commits wait for it"
+            yield job, timed_out(_place(job), reason, advice)
 
     def _warn_of_failure(self, job: Job, error: Exception, effect: str) -> None:
         self._cluster.problems.warn(

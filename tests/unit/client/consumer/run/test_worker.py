@@ -208,6 +208,21 @@ def test_a_handler_that_never_ends_is_reported_while_the_member_stays_in_its_gro
     run(scenario)
 
 
+def test_a_record_that_is_retried_for_longer_than_the_poll_interval_is_trouble():
+    async def scenario(fake):
+        async def handle(_record):
+            raise ConnectionError
+
+        async with assigned(fake, max_poll_interval_ms=50) as consumer:
+            task = asyncio.create_task(consumer.run(handle, retries=10**9, backoff_ms=10_000))
+            await until(lambda: consumer.trouble)
+            assert "orders/0 at offset 0: the handler has been retried" in str(consumer.trouble)
+            consumer.stop()
+            await task
+
+    run(scenario)
+
+
 @pytest.mark.long
 def test_handlers_that_never_wait_leave_time_for_heartbeats():
     async def scenario(fake):
