@@ -8,6 +8,8 @@ from collections import deque
 from collections.abc import Collection, Hashable, Iterable
 from enum import Enum, auto
 from heapq import heapify, heappop, heappush
+from itertools import groupby
+from operator import itemgetter
 from typing import Final
 
 from client.consumer.record_reader import ConsumerRecord
@@ -25,9 +27,11 @@ class Job:
 
     __slots__ = ("attempts", "is_revoked", "lane", "number", "partition", "record", "size_bytes", "started_ms")
 
-    def __init__(self, record: ConsumerRecord, number: int, lane: Hashable, size_bytes: int) -> None:
+    def __init__(
+        self, record: ConsumerRecord, partition: tuple[str, int], number: int, lane: Hashable, size_bytes: int
+    ) -> None:
         self.record = record
-        self.partition = record[:2]
+        self.partition = partition
         #: Increases in the order of the polls.
         self.number = number
         #: None if the job waits for no other.
@@ -82,16 +86,22 @@ class Scheduler:
 
     def add(self, records: Iterable[ConsumerRecord]) -> None:
         """Queue records, which are not deserialized."""
-        order, lanes, partition_bytes = self._options.order, self._lanes, self._partition_bytes
-        for record in () if self.is_stopped else records:
+        for partition, run in () if self.is_stopped else groupby(records, itemgetter(0, 1)):
+            added_bytes = self._add_to_partition(partition, run)
+            self.size_bytes += added_bytes
+            self._partition_bytes[partition] = self._partition_bytes.get(partition, 0) + added_bytes
+
+    def _add_to_partition(self, partition: tuple[str, int], records: Iterable[ConsumerRecord]) -> int:
+        """Return the size of the new jobs."""
+        order, lanes, added_bytes = self._options.order, self._lanes, 0
+        for record in records:
             size_bytes = RECORD_OVERHEAD_BYTES + len(record.key or b"") + len(record.value or b"")
             for name, value in record.headers:
                 size_bytes += _HEADER_OVERHEAD_BYTES + len(name) + len(value or b"")
-            lane = record.key if order == "key" else record[:2] if order == "partition" else None
-            job = Job(record, self._next_number, lane, size_bytes)
+            added_bytes += size_bytes
+            lane = record.key if order == "key" else partition if order == "partition" else None
+            job = Job(record, partition, self._next_number, lane, size_bytes)
             self._next_number += 1
-            self.size_bytes += size_bytes
-            partition_bytes[job.partition] = partition_bytes.get(job.partition, 0) + size_bytes
             if lane not in lanes:
                 heappush(self._ready, (job.number, job))
                 if lane is not None:
@@ -100,6 +110,7 @@ class Scheduler:
                 lanes[lane] = deque([job])
             else:
                 waiting.append(job)
+        return added_bytes
 
     @property
     def ready_count(self) -> int:

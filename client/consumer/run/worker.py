@@ -26,6 +26,8 @@ if TYPE_CHECKING:
     from client.consumer.run.dead_letters import DeadLetters
 
 _POLL_MS: Final = 1000
+#: While enough jobs are ready, polls are so far apart. A full window would otherwise cost a poll for each record.
+_BACKLOG_MS: Final = 20
 _REPORT_MS: Final = 500
 #: Handlers that never wait may keep the event loop for so long. Heartbeats and fetches then get these iterations.
 _TURN_MS: Final = 100
@@ -84,7 +86,11 @@ class Worker:
                 self._dead_letters = DeadLetters(self._cluster, self._config, topic)
                 await self._dead_letters.check_topic()
             while not self._consumer.is_stopped and self.failure is None:
-                self._on_polled(await self._consumer.poll(_POLL_MS))
+                records = await self._consumer.poll(_POLL_MS)
+                self._on_polled(records)
+                has_backlog = self._scheduler.ready_count > 2 * self._options.concurrency
+                if has_backlog and len(records) < self._config.max_poll_records:
+                    await self._clock.sleep_ms(_BACKLOG_MS)
         except Exception as error:
             self._fail(error)
         finally:

@@ -90,7 +90,7 @@ FAULTS = {
         Fault("a seek forward drops tickets", Acknowledgements.on_moved, "= may_skip", "= False"),
     ],
     "runners": [
-        Fault("a key runs twice at once", Scheduler.add, "if lane not in lanes", "if True"),
+        Fault("a key runs twice at once", Scheduler._add_to_partition, "if lane not in lanes", "if True"),
         Fault(
             "a retry frees its key",
             Scheduler.on_failed,
