@@ -5,7 +5,7 @@ import textwrap
 from contextlib import contextmanager
 from typing import NamedTuple
 
-from client import offsets, sync
+from client import sync
 from client.consumer.acknowledgements import Acknowledgements, TrackedRecord
 from client.consumer.commits import Commits
 from client.consumer.consumer import Consumer
@@ -24,6 +24,7 @@ from client.group.session import GroupSession
 from client.network.background import Job
 from client.network.client import Cluster
 from client.network.dialer import Dialer
+from client.network.leader_requests import ask_leaders
 from client.producer.accumulator import Accumulator
 from client.producer.intake import Intake
 from client.producer.open_batches import OpenBatches
@@ -135,7 +136,7 @@ FAULTS = {
             "an outage ends metadata", Cluster.refresh, "response = ", "self.metadata.forget_topics(names); response = "
         ),
     ],
-    "outage": [Fault("a timeout hides the reason", offsets.list_offsets, "is_timeout and", "False and")],
+    "outage": [Fault("a timeout hides the reason", ask_leaders, "is_timeout and", "False and")],
 }
 THREAD_FAULTS = {
     "busy_senders": [
