@@ -257,7 +257,8 @@ def test_all_objects_have_the_standard_labels_and_the_selectors_of_the_last_rele
     subprocess.run(["tar", "-xC", tmp_path], input=archive, check=True)
     rendered = render(EVERYTHING)
     for key, released in render(EVERYTHING, "template", "blumfeld", tmp_path / "deploy/chart").items():
-        for field in ("selector", "volumeClaimTemplates"):
+        # A job is never updated: its name ends in a hash of its content.
+        for field in ("selector", "volumeClaimTemplates") if key[0] != "Job" else ():
             assert rendered[key]["spec"].get(field) == released["spec"].get(field)
     for each in rendered.values():
         for metadata in (each["metadata"], each["spec"].get("template", each)["metadata"]):
