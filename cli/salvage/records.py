@@ -83,17 +83,22 @@ async def _apply_erasure(admin: BackupAdmin, log: StoredLog, topic_id: Uuid, era
     Return False if the partition has such offsets. They are not deleted, because a producer may have written them.
     """
     key = log.partition
-    first, end = [(await admin.offsets_at([key], at))[key].offset for at in (EARLIEST, LATEST)]
-    if first < (before := min(end, erased_below)):
+    if (await admin.offsets_at([key], EARLIEST))[key].offset >= erased_below:
+        return True
+    # Every run sends the same batch, which the leader accepts only into an empty log, or after an interrupted run.
+    empty_batch = LogSurvey().closing_batches(erased_below, taken_ms=0)
+    try:
+        await admin.restore_batches(key, topic_id, empty_batch, previous_end_offset=0, log_start_offset=erased_below)
+    except KafkaError as error:
+        if error.code is not ErrorCode.OFFSET_OUT_OF_RANGE:
+            raise
+        before = min(erased_below, (await admin.offsets_at([key], LATEST))[key].offset)
         echo(
             f"{key}: the offsets below {erased_below} were erased, but the partition has some; keep {log.directory}\n"
             "  if an earlier run has restored them, erase them and repeat this command -> "
             f"blumfeld topic delete-records {key.topic} -p {key.partition} --before {before}"
         )
         return False
-    if end < erased_below:
-        empty_batch = LogSurvey().closing_batches(erased_below, admin.cluster.clock.wall_ms())
-        await admin.restore_batches(key, topic_id, empty_batch, previous_end_offset=0, log_start_offset=erased_below)
     return True
 
 
