@@ -90,7 +90,8 @@ _MAIN_E2E = _in(
     test_format1.py test_format2.py test_format3.py test_format4.py test_format5.py test_format6.py test_format7.py
     test_format8.py test_second_start.py test_client_applications.py test_rest_proxy.py test_logins.py test_acls.py
     test_generated_pytest_runs.py test_default_cluster.py test_testing_page.py test_quiet_logs.py
-    test_violations.py test_injected_failures.py::test_default_consumers_move_to_the_new_leader[cut-elsewhere]
+    test_secured_test_clusters.py test_violations.py
+    test_injected_failures.py::test_default_consumers_move_to_the_new_leader[cut-elsewhere]
     test_generated_stubs.py test_first_pages.py test_harness.py
     test_copies.py::test_every_command_is_compared_or_has_a_reason
     test_copies.py::test_a_copy_answers_like_its_source[0-by_backup]""",
@@ -106,6 +107,7 @@ _EACH_CLIENT = _in(
     "interop",
     """test_streams_restore.py test_same_responses.py test_matrix.py test_librdkafka_faults.py test_share_groups.py
     test_same_configs.py test_retries.py test_forgotten_producers.py
+    test_run_secure.py::test_each_client_writes_and_reads[user]
     test_groups.py::test_a_group_resumes_at_its_committed_offsets
     test_consumer_protocol.py::test_nothing_is_lost_when_the_coordinator_is_killed
     test_exactly_once.py::test_each_record_is_copied_once_when_brokers_and_copiers_are_killed[java]""",

@@ -83,10 +83,10 @@ class LoginNotices:
         file, word = f"the file of node {self._config.node_id}", shlex.quote(user)
         if any((user, each) in self._entries for each in ScramMechanism):
             return Notice(
-                f"user {user} logs in by SCRAM with another password than {file} has",
+                f"user {user} authenticates by SCRAM with another password than {file} has",
                 f"to store the present password, run: blumfeld user create {word}",
             )
         return Notice(
-            f"user {user} is not in {file}, but still logs in by SCRAM",
+            f"user {user} is not in {file}, but can still authenticate by SCRAM",
             f"to keep the user, set its password with `blumfeld user create`. Or else run: blumfeld user delete {word}",
         )

@@ -31,7 +31,7 @@ class SetupNotices:
         if own.is_loss_final and own.directory_epoch == own.broker_epoch:
             text = (
                 f"broker {self._broker_id} has lost its log directory, which was on no volume: the records and group "
-                "offsets that no other broker has are lost, and their partitions go on without them"
+                "offsets that no other broker has are lost, and their partitions continue without them"
             )
             notices.append((text, "mount a volume to keep the data"))
         return [" -> ".join(each) for each in (*notices, *self._waits_for_disks(image))]

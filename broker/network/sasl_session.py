@@ -76,7 +76,7 @@ class SaslSession:
         self._connection = connection
         self._login = Login(authenticator.mechanisms)
         self.takes_raw_tokens = False
-        reason = f"the client has not logged in: this listener requires security.protocol={authenticator.protocol}"
+        reason = f"the client has not authenticated: this listener requires security.protocol={authenticator.protocol}"
         connection.require_login(reason, self, authenticator.limits)
         #: The login timeout at first, and then the expiry of the session.
         self._timer: Timer | None = authenticator.clock.call_later_ms(LOGIN_MS_MAX, self._on_login_timeout)
@@ -156,7 +156,7 @@ class SaslSession:
         if isinstance(step, Undecided):
             if self._authenticator.clock.now_ms() < deadline_ms:
                 return _RETRY_LATER
-            self._connection.warn(f"connection closed during the login: {step.reason}")
+            self._connection.warn(f"connection closed during authentication: {step.reason}")
             self._connection.abort()
             return None
         if isinstance(step, LoginFailure):
@@ -180,7 +180,7 @@ class SaslSession:
 
     def _on_login_timeout(self) -> None:
         self._timer = None
-        self._connection.warn(f"connection closed: the client did not log in within {LOGIN_MS_MAX // 1000} s")
+        self._connection.warn(f"connection closed: the client did not authenticate within {LOGIN_MS_MAX // 1000} s")
         self._connection.finish()
 
     def _on_session_expired(self) -> None:

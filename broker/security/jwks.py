@@ -75,7 +75,7 @@ class KeySet:
             if self._has_keys.is_set():
                 effect = f"the {len(self._keys)} cached keys stay in use"
             else:
-                effect = "OAUTHBEARER logins are not possible yet"
+                effect = "OAUTHBEARER authentication is not possible yet"
             log.warning("cannot fetch the token signing keys from %s, so %s: %s", url, effect, error)
             return False
         if keys != self._keys:

@@ -118,7 +118,7 @@ class Login:
         """Start a login with the mechanism `name`. Returns the failure, if any."""
         if self._exchange is not None:
             self._exchange = None
-            return _illegal_state("received SaslHandshake in the middle of a login")
+            return _illegal_state("received SaslHandshake during authentication")
         mechanism = self.mechanisms.get(name)
         if mechanism is None:
             reason = f"mechanism {name[:40]!r} is not enabled; the enabled mechanisms are {', '.join(self.mechanisms)}"

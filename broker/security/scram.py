@@ -107,7 +107,7 @@ class ScramExchange:
             reason = "the client repeats its nonce, as librdkafka before 2.6.1 does: upgrade the client"
             return LoginFailure(f"{self._failure_message}: {reason}", reason)
         if match["nonce"] != self._nonce or binding != self._binding:
-            return self._failure("the last message belongs to another login")
+            return self._failure("the last message belongs to another authentication")
         auth_message = f"{self._transcript},{match['unproven']}".encode()
         signature = hmac_digest(self._mechanism, credential.stored_key, auth_message)
         if len(proof) != len(signature):

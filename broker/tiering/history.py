@@ -166,7 +166,7 @@ class StoreHistory:
         await self._alter({**dict.fromkeys(older), STEP_PREFIX + name: "taken", **further})
         # Another broker may have taken a further step already.
         if name not in recorded_steps(self._controller.image) and self._own_number <= number:
-            raise StoreError("the controllers have not recorded the next step of the store's history")
+            raise StoreError("the controllers have not yet recorded the marker that this broker writes to the store")
         return name
 
     async def _alter(self, values: Mapping[str, str | None]) -> None:

@@ -208,7 +208,7 @@ class TieredLeader:
         if failures and not self._failures:
             log.warning("%s: tiered storage is held up: %s", self._log.partition, failures[0])
         elif self._failures and not failures:
-            log.info("%s: tiered storage goes on", self._log.partition)
+            log.info("%s: tiered storage continues", self._log.partition)
         self._failures, now_ms, config = failures, self._clock.now_ms(), self._log.config
         self._backoff_ms = min(max(2 * self._backoff_ms, BACKOFF_MS[0]), BACKOFF_MS[1]) if failures else 0
         self._retry_ms = now_ms + self._backoff_ms

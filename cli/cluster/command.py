@@ -142,7 +142,7 @@ def give_up_history(yes: bool, target: Target) -> None:
     if not yes and sys.stdin is not None and sys.stdin.isatty():
         click.confirm(
             f"The cluster at {target.bootstrap_servers} keeps the store. If that is a copy, the original loses its "
-            "later records for good. Go on?",
+            "later records permanently. Continue?",
             abort=True,
             err=True,
         )

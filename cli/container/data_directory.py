@@ -148,7 +148,7 @@ def unused_storage(
     for directory in () if is_loss_named else used:
         if inputs.mount_point(directory) == "/":
             yield (
-                f"{directory} is on no mount, so this node loses its data whenever its container is made anew, as "
+                f"{directory} is on no mount, so this node loses its data whenever its container is recreated, as "
                 "after an edit of a variable. To keep the data, copy it with `docker cp` into a volume for that path"
             )
 

@@ -86,7 +86,7 @@ async def _describe(cluster: Cluster) -> ClusterDescription | Failure:
     protocol = "SASL_SSL" if cluster.config.uses_tls else "SASL_PLAINTEXT"
     return Failure(
         Step.LOGIN,
-        f"this port requires a login with {' or '.join(mechanisms)}, and the client has none",
+        f"this port requires a login with {' or '.join(mechanisms)}, and the client has no credentials",
         f"put security.protocol={protocol}, sasl.mechanism={mechanisms[0]} and the credentials (such as "
         "sasl.username and sasl.password) in a file, and pass it with -F",
     )

@@ -65,7 +65,7 @@ class ValuePipe:
             raise
         if code := await process.wait():
             raise CommandFailed(
-                f"the command of --pipe exited with {code} -> mend it, or leave out what it cannot read"
+                f"the command of --pipe exited with {code} -> fix it, or filter out the records that it cannot read"
             )
         if (printed := output.count(b"\n") + (output[-1:] not in b"\n")) != len(lines):
             raise CommandFailed(

@@ -66,7 +66,9 @@ class _ClusterStartFailed(click.ClickException):
     metavar="SHELL",
     help="Instead of --input: calls COMMAND for each id on its standard input, and prints the accepted ids.",
 )
-@click.option("--every-input", is_flag=True, help="Count every input without an output as lost, even in the baseline.")
+@click.option(
+    "--every-input", is_flag=True, help="Count every input without an output as lost, even in the reference run."
+)
 @click.option("--exactly-once", is_flag=True, help="Duplicated records also fail the test.")
 @click.option(
     "--id-field",
@@ -145,7 +147,7 @@ def run(
     With --secure, further variables have the CA file and the credentials; docs/testing.md lists them. If COMMAND
     fails, the cluster's denials are printed.
 
-    With --chaos, COMMAND first runs without failures as a baseline, and then with held writes, crashes and rebalances.
+    With --chaos, COMMAND first runs without failures as a reference, and then with held writes, crashes and rebalances.
     The exit code is 11 if it lost records, 12 if it duplicated some despite --exactly-once, and 13 if undecided.
 
     \b
@@ -255,7 +257,7 @@ def _run_chaos(
     if both := plan.inputs.keys() & plan.outputs:
         raise click.UsageError(f"{min(both)} cannot be both --input and --output")
     if "" in plan.dead_letters or plan.inputs.keys() & plan.dead_letters:
-        raise click.UsageError("--dead-letter needs a topic that is no --input")
+        raise click.UsageError("--dead-letter must not name a topic of --input")
     try:
         if junit:
             junit.parent.mkdir(parents=True, exist_ok=True)

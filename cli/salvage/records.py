@@ -127,5 +127,5 @@ def _describe_refusal(error: KafkaError) -> str:
         return format_error(error)
     return (
         "the partition already has records that differ from this log's, or has compacted them -> to restore this log, "
-        "create the topic anew, and turn on producers and compaction afterwards"
+        "create the topic again, and turn on producers and compaction afterwards"
     )

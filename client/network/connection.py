@@ -595,7 +595,7 @@ class Connection:
             # A container's published port accepts connections, and closes them, before the broker listens.
             return (
                 "; the broker may still be starting, or this port may require TLS",
-                "try again in a moment; for TLS, set security.protocol=SSL, or SASL_SSL to log in as well",
+                "try again in a moment; for TLS, set security.protocol=SSL, or SASL_SSL to authenticate as well",
             )
         if not self._versions:
             return (

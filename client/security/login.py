@@ -67,7 +67,7 @@ async def log_in(ask: SendRequest, mechanism: str, exchange: Exchange, subject: 
         try:
             reply = exchange.reply(response.auth_bytes)
         except ExchangeFailed as error:
-            text = f"the login with {mechanism} failed: {error}"
+            text = f"authentication with {mechanism} failed: {error}"
             code = ErrorCode.SASL_AUTHENTICATION_FAILED
             raise AuthenticationError(code, text, subject=subject, advice="check the broker's address") from None
         if reply is None:

@@ -176,7 +176,7 @@ def tls_port_error(endpoint: Endpoint) -> AuthenticationError:
     return _tls_error(
         endpoint,
         "the port uses TLS, but this client does not",
-        "set security.protocol=SSL, or SASL_SSL to log in as well",
+        "set security.protocol=SSL, or SASL_SSL to authenticate as well",
     )
 
 

@@ -65,8 +65,8 @@ def check_open_listeners(properties: BrokerProperties, listeners: Listeners, oth
     unmet = [each for each in demands if each.layer not in protocols.get(each.listener, layers)]
     if listeners.are_default and unmet and protocols.get("PLAINTEXT") == "PLAINTEXT":
         raise ConfigError(
-            f"{unmet[0].setting} asks for security, but the default listener has no TLS and no login: name the "
-            "listeners in the key listeners, such as SASL_SSL://:9092, or remove that setting"
+            f"{unmet[0].setting} asks for security, but the default listener has no TLS and no authentication: "
+            "name the listeners in the key listeners, such as SASL_SSL://:9092, or remove that setting"
         )
     for name in _open_by_default(properties, listeners):
         reasons = [each for each in demands if each.listener == name]
@@ -77,9 +77,9 @@ def check_open_listeners(properties: BrokerProperties, listeners: Listeners, oth
             reasons += [each for each in unmet if each.listener not in protocols]
         if reasons:
             raise ConfigError(
-                f"listener {name} would have no TLS and no login, although {reasons[0].setting} asks for security: "
-                f"add {name}:SSL, {name}:SASL_SSL, {name}:SASL_PLAINTEXT or {name}:PLAINTEXT to {PROTOCOL_MAP}, with "
-                "a comma between its entries"
+                f"listener {name} would have no TLS and no authentication, although {reasons[0].setting} asks for "
+                f"security: add {name}:SSL, {name}:SASL_SSL, {name}:SASL_PLAINTEXT or {name}:PLAINTEXT to "
+                f"{PROTOCOL_MAP}, with a comma between its entries"
             )
     unused = ", ".join(each.setting for each in unmet if each in settings)
     # A node with only a controller often shares its file with brokers.
@@ -94,8 +94,8 @@ def is_controller_unlisted(properties: BrokerProperties, listeners: Listeners) -
 def describe_open_controller(name: str, node_id: int) -> tuple[str, str]:
     """Return the danger of an unlisted controller listener beside logins, and its cure."""
     return (
-        f"clients must log in, but listener {name} of node {node_id} is not in {PROTOCOL_MAP}, so anyone who reaches "
-        "it can change the users and ACLs",
+        f"clients must authenticate, but listener {name} of node {node_id} is not in {PROTOCOL_MAP}, so anyone who "
+        "reaches it can change the users and ACLs",
         f"add {name}:SSL or {name}:SASL_SSL to that key, or {name}:PLAINTEXT if the port is private",
     )
 

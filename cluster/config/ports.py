@@ -58,9 +58,9 @@ def _api_security(config: NodeConfig, server: str, host: str, rights: str) -> st
     uses_tls = (config.properties.string(f"blumfeld.{server}.listener") or "").startswith("https:")
     access = f"{_anyone(host)} may {rights}"
     if any(each.sasl for each in config.listeners):
-        access = "callers log in as users of the cluster"
+        access = "callers authenticate as users of the cluster"
     elif file := config.properties.string(f"blumfeld.{server}.client.config"):
-        access = f"unless {file} has a SASL login, {access}"
+        access = f"unless {file} has SASL credentials, {access}"
     else:
         access = f"unprotected: {access}"
     return f"{'TLS' if uses_tls else 'not encrypted'}; {access}"
@@ -78,7 +78,7 @@ def _client_access(listener: BoundListener, has_authorizer: bool) -> str:
     mechanisms = () if listener.sasl is None else listener.sasl.mechanisms.values()
     if any(each.tokens is not None and each.tokens.keys is None for each in mechanisms):
         clients = "anyone with a trusted certificate" if needs_certificate else _anyone(listener.bind.host)
-        return f"unprotected: tokens need no signature, so {clients} may log in as any user"
+        return f"unprotected: tokens need no signature, so {clients} may authenticate as any user"
     if listener.sasl is not None or needs_certificate:
         return "ACLs decide what each user may do" if has_authorizer else "every user may do everything"
     anyone = _anyone(listener.bind.host)

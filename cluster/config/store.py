@@ -57,7 +57,7 @@ def parse_store_url(url: str, keys: tuple[str, str] | None = None) -> StoreSetti
     has_login = parts.scheme != "file" and ("@" in url or ":" in parts.netloc)
     if has_login or parts.fragment or any(name not in allowed for name, _ in parameters):
         raise ValueError(
-            f"a URL with {parts.scheme}:// has no login or port, and {', '.join(allowed) or 'nothing'} after the "
+            f"a URL with {parts.scheme}:// has no credentials or port, and {', '.join(allowed) or 'nothing'} after the "
             f"question mark: use {_FORMS}. Keys go into {_KEY_ID} and {_SECRET}, or into the environment"
         )
     if parts.scheme == "file":

@@ -71,8 +71,9 @@ def without_service_links(environment: Mapping[str, str]) -> dict[str, str]:
 
 def open_port_error(setting: str) -> ConfigError:
     return ConfigError(
-        f"{setting} protects ZooKeeper, but a controller in its place has no login and no TLS: remove {setting} and do "
-        f"not publish that port, or secure a controller's listener and name it in {VOTERS} instead of {CONNECT}"
+        f"{setting} protects ZooKeeper, but a controller in its place has no authentication and no TLS: remove "
+        f"{setting} and do not publish that port, or secure a controller's listener and name it in {VOTERS} instead "
+        f"of {CONNECT}"
     )
 
 

@@ -30,7 +30,7 @@ _ERROR_MESSAGE: Final = re.compile(r"<Message>([^<]+)</Message>")
 #: The request and its duration, which would make the same failure look different in each report.
 _REQUEST: Final = re.compile(r"Error performing \w+ request[^:]*: |Error performing [A-Z]+ \S+ in .*? - ")
 _OS_ERROR: Final = re.compile(r'Os {[^}]*message: "([^"]*)"')
-_REFUSED: Final = "the object store refuses the keys, or they lack the rights to get, put, list and delete"
+_REFUSED: Final = "the object store refuses the keys, or they lack the permissions to get, put, list and delete"
 _EXIT_PAUSE_S: Final = 0.05
 _EXIT_PAUSES_MAX: Final = 40
 

@@ -206,7 +206,7 @@ class LoopNet:
             try:
                 await log_in(connection.open(self._request_headers(target, first_path(LOGIN_METHOD))))
             except (LoginFailed, StreamBroken) as error:
-                raise OSError(f"the login failed: {error}") from None
+                raise OSError(f"authentication failed: {error}") from None
 
     def _request_headers(self, target: _Target, path: str) -> HeaderList:
         peer, receiver, credentials = target

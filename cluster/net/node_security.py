@@ -93,4 +93,6 @@ class NoSecurity:
         return None
 
     async def serve_login(self, stream: Stream) -> None:
-        raise LoginFailed("this node expects no login from other nodes: give all nodes the same security settings")
+        raise LoginFailed(
+            "this node expects no authentication from other nodes: give all nodes the same security settings"
+        )

@@ -127,7 +127,7 @@ class VoterStorage:
                 f"{self._disk.full_path(self._settings.directory)}: the journal was cut or replaced by an older copy: "
                 f"it ends at entry {journal.last.index} in term {journal.term}, but had reached entry "
                 f"{mark.commit_index} in term {mark.term}",
-                f"to go on without the lost changes, delete {self._disk.full_path(self._mark.path)}. Or {advice}",
+                f"to continue without the lost changes, delete {self._disk.full_path(self._mark.path)}. Or {advice}",
             )
         if has_entry:
             journal.commit_index = max(journal.commit_index, mark.commit_index)

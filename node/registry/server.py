@@ -36,7 +36,7 @@ async def serve(listener: socket.socket, settings: RegistrySettings) -> None:
     cluster = Cluster(settings.client())
     store = Store(Topic(cluster, settings.topic), settings.compatibility)
     logins = Logins(cluster, settings.topic) if settings.needs_login(address.host) else None
-    access = "requests need a login" if logins else "anyone who reaches the port may read and change all schemas"
+    access = "requests need authentication" if logins else "anyone who reaches the port may read and change all schemas"
     log.info("the schema registry listens on %s %s TLS: %s", address, "with" if certificate else "without", access)
     app = App(store, logins, settings.guard)
     try:

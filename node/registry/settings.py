@@ -1,4 +1,4 @@
-"""The settings of one registry, and the rule for when its requests need a login."""
+"""The settings of one registry, and the rule for when its requests need authentication."""
 
 from dataclasses import dataclass, field
 

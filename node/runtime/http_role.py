@@ -56,4 +56,4 @@ def certificate_of(config: NodeConfig, server: str) -> CertificateStores | None:
 def check_uses_logins(config: NodeConfig, server: str, client: "ClientConfig") -> None:
     file = config.properties.string(f"blumfeld.{server}.client.config")
     if file and not client.uses_sasl and any(each.sasl for each in config.listeners):
-        raise ConfigError(f"{file} must name a SASL listener and a login, because this cluster has users")
+        raise ConfigError(f"{file} must name a SASL listener and credentials, because this cluster has users")

@@ -83,7 +83,7 @@ class StallWatch:
             self._stalls += 1
             self._stalled_s += late_s
             self._warnings.warn(
-                f"the event loop stalled for {late_s:.2f} s, and used the processor for "
+                f"the event loop stalled for {late_s:.2f} s, and used the CPU for "
                 f"{processor_s - self._processor_s:.2f} s; {self._cause(late_s)}"
             )
         is_idle = late_s < STALL_S and processor_s - self._processor_s < _IDLE_SHARE * (now_s - self._turn_s)

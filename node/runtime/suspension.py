@@ -40,6 +40,6 @@ async def _wait(role: str, config: NodeConfig, channel: Channel | None, reason: 
     while (problem := await asyncio.to_thread(why_unusable, config)) or remaining_s > 0:
         reason, remaining_s = (problem, 0.0) if problem else (reason, remaining_s - _CHECK_INTERVAL_S)
         if reason != logged:
-            log.error("%s %d is suspended, and the rest of the node goes on: %s", role, config.node_id, reason)
+            log.error("%s %d is suspended, and the rest of the node continues: %s", role, config.node_id, reason)
             logged = reason
         await asyncio.sleep(_CHECK_INTERVAL_S)

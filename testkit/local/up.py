@@ -311,7 +311,7 @@ def _print_servers(cluster: LocalCluster, console_url: str | None, write: Callab
 
 def _print_client_settings(directory: Path, settings: Mapping[str, str], write: Callable[[str], None]) -> None:
     """Print the client settings of a secured cluster. The password was generated for this cluster only."""
-    write("clients log in over TLS:\n")
+    write("clients authenticate over TLS:\n")
     for key, value in settings.items():
         write(f"  {key}={value}")
     write(f"""

@@ -43,7 +43,7 @@ class Habit(Enum):
         "offsets are committed before the work is done -> turn off automatic commits, and commit only once buffers, "
         "workers and flush() have finished"
     )
-    NO_REWIND = "the consumer goes on after a failed commit or an abort -> seek to the committed offsets, or exit"
+    NO_REWIND = "the consumer continues after a failed commit or an abort -> seek to the committed offsets, or exit"
     DELIVERY_LIMIT = (
         "the share group gives up records that are released too often -> wait before a release, or give the group a "
         "dead-letter topic"

@@ -96,7 +96,7 @@ def summary(results: Sequence[Result]) -> str:
 def meaning_of_a_pass(results: Sequence[Result]) -> str:
     """Explain the words of a passed run that read like failures."""
     verdicts = {each.finding.verdict for each in results}
-    doubled = " Doubled records are allowed without --exactly-once." if Verdict.DOUBLED in verdicts else ""
+    doubled = " Duplicated records are allowed without --exactly-once." if Verdict.DOUBLED in verdicts else ""
     return f'The program has passed.{doubled} "skipped" and "not tested" name limits of this test, and no faults.'
 
 

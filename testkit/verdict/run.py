@@ -295,7 +295,7 @@ class _Series:
             is_accepted = finding.passes(exactly_once=stage.plan.exactly_once)
             if trial.aim.at_commit and trial.retry_reason:
                 # A right program need not repeat a failed commit, so this stall gets no warning.
-                trial.gaps.append("how the program goes on after a failed commit, as it finished only in a new start")
+                trial.gaps.append("how the program continues after a failed commit, as it finished only in a new start")
                 break
             # After errors, a program may pause for long. Its gaps say so, and a further attempt would end alike.
             may_pause = trial.aim.with_errors or (trial.aim.write and trial.aim.sinks)

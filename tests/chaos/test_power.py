@@ -1,7 +1,7 @@
 """Power cuts, which discard unsynced data.
 
 By default, as in Kafka, an acknowledged record is in the memory of all in-sync replicas, and survives if one of them
-keeps power. With flush.messages=1 it is on their disks, and survives a power cut of all nodes.
+keeps power. With flush.messages=1 it is on their disks, and survives power loss of all nodes.
 """
 
 from pathlib import Path

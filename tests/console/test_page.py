@@ -787,7 +787,7 @@ def test_a_denied_client_is_cured_and_its_names_stay_text(tmp_path, page):
             with pytest.raises(KafkaError, match="AUTHORIZATION"):
                 write()
             row = page.get_by_role("row", name=f"{MARKUP} from 127.0.0.1: {operation} on topic orders")
-            row.get_by_role("button", name="Cure").click()
+            row.get_by_role("button", name="Fix").click()
             expect(page.get_by_role("dialog")).to_contain_text("topic orders")
             submit(action)
             expect(row).to_contain_text("No entry allows that" if action == "Remove" else "now allowed")

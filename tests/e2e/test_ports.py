@@ -128,5 +128,5 @@ def test_a_follower_that_cannot_reach_its_leader_logs_the_address_and_the_cause(
             lambda: next((line for line in cluster.node(3).log_file.read_text().splitlines() if words in line), None),
             "a warning",
         )
-        assert "the login failed: Authentication failed" in line
+        assert "authentication failed: Authentication failed" in line
         assert all(3 not in isr for _, isr in cluster.partitions("orders").values())

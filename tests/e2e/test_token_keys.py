@@ -26,7 +26,8 @@ def test_listeners_open_when_the_keys_are_read(tmp_path):
     with TokenIssuer() as issuer, log.open("w") as output, subprocess.Popen(command, stderr=output) as node:
         try:
             wait_for(
-                lambda: log.read_text().count("OAUTHBEARER logins are not possible yet") > 3 or None, "four attempts"
+                lambda: log.read_text().count("OAUTHBEARER authentication is not possible yet") > 3 or None,
+                "four attempts",
             )
             with pytest.raises(ConnectionRefusedError):
                 socket.create_connection(("127.0.0.1", port))

@@ -56,7 +56,9 @@ async def delete(session: Session, arguments: Arguments) -> dict[str, Any]:
 
 async def _credentials_to_change(session: Session, name: str) -> tuple[ScramCredentialInfo, ...]:
     if name == session.user_name:
-        raise BadRequest(f"the console logs in as {name}, and would lock itself out -> use the command: blumfeld user")
+        raise BadRequest(
+            f"the console authenticates as {name}, and would lock itself out -> use the command: blumfeld user"
+        )
     if not (credentials := await users.credentials_of(session.admin, name)):
         raise BadRequest(f"there is no user {name}")
     return credentials

@@ -19,7 +19,7 @@ from cluster.wire.messages.metadata import MetadataRequest, MetadataResponse
 #: A changed password or a removed right takes effect after this time.
 REMEMBERED_MS: Final = 30_000
 CONCURRENT_LOGINS_MAX: Final = 4
-NO_LOGIN: Final = "Unauthorized: log in as a user of the cluster, with HTTP Basic"
+NO_LOGIN: Final = "Unauthorized: authenticate as a user of the cluster, with HTTP Basic"
 WRONG_LOGIN: Final = "Unauthorized: the cluster has no user with this name and password"
 _MECHANISMS: Final = ("SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN")
 

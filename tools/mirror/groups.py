@@ -105,7 +105,7 @@ class GroupCopy:
         if self.waited_ms > _LONG_WAIT_MS:
             self._note(
                 f"the offsets of groups wait for the records or open transactions of {some_of(behind)}, which may be "
-                "their output -> if a topic has a problem, cure it or use --exclude-topic"
+                "their output -> if a topic has a problem, fix it or use --exclude-topic"
             )
 
     async def write(self, groups: _Groups, partitions: _Partitions, newest: _Groups) -> None:

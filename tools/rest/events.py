@@ -45,7 +45,7 @@ def _offsets_in(event_id: str, topic: TopicMetadata) -> list[int]:
         raise BadRequest("the last event id is not one of this proxy's -> send the id of an event, or none")
     offsets = list(map(int, match[2].split(",")))
     if match[1] != format_uuid(topic.topic_id) or len(offsets) > len(topic.partitions):
-        message = f"the last event id is of another topic, or topic {topic.name} was created anew -> send no id"
+        message = f"the last event id is of another topic, or topic {topic.name} was created again -> send no id"
         raise RestError(Code.WRONG_STATE, message)
     return offsets
 
@@ -115,5 +115,5 @@ class _Stream:
         await call.callers.find(call.exchange.headers.get("authorization", ""))
         topic = await call.topic()
         if topic.topic_id != self._topic.topic_id:
-            raise RestError(Code.WRONG_STATE, f"topic {topic.name} was deleted and created anew")
+            raise RestError(Code.WRONG_STATE, f"topic {topic.name} was deleted and created again")
         await call.exchange.write(await self.add_partitions(topic) + b":\n\n")

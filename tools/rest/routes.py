@@ -69,7 +69,7 @@ ROUTES: Final = (
     Route("POST", f"{_INSTANCE}/offsets", consume.commit, "Commit these records, or all that were sent", "Positions",
           "Empty"),
     Route("GET", f"{_INSTANCE}/offsets", consume.get_offsets, "Get the committed offsets", None, "Positions"),
-    Route("POST", f"{_INSTANCE}/positions", consume.seek, "Go on at these offsets or times", "Seek"),
+    Route("POST", f"{_INSTANCE}/positions", consume.seek, "Continue at these offsets or times", "Seek"),
     Route("POST", f"{_INSTANCE}/positions/beginning", consume.seek_to_beginning, "Go to the start", "Partitions"),
     Route("POST", f"{_INSTANCE}/positions/end", consume.seek_to_end, "Go to the end", "Partitions"),
 )  # fmt: skip

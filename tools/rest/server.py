@@ -21,7 +21,7 @@ async def serve(listener: socket.socket, settings: RestSettings) -> None:
     address = Endpoint(*listener.getsockname()[:2])
     settings.check(address.host)
     certificate, needs_login = certificate_of(settings), settings.needs_login(address.host)
-    access = "requests need a login" if needs_login else "anyone who reaches the port may read and write records"
+    access = "requests need authentication" if needs_login else "anyone who reaches the port may read and write records"
     log.info("the REST proxy listens on %s %s TLS: %s", address, "with" if certificate else "without", access)
     app = App(settings, needs_login=needs_login)
     await serve_api(app, listener, certificate, app.close_idle, on_stop=app.close)

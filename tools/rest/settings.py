@@ -62,7 +62,7 @@ class RestSettings:
             host,
             has_certificate=self.certificate is not None,
             server="the REST proxy",
-            instead=f"or let anyone who reaches the port use the proxy's own login, with {self.anonymous_option}",
+            instead=f"or let anyone who reaches the port use the proxy's own credentials, with {self.anonymous_option}",
         )
 
 

@@ -175,7 +175,7 @@ class VerificationQueue:
 def log_abandoned(partition: Partition, producer_id: int, entry: ProducerEntry) -> None:
     log.warning(
         "%s: the transaction of producer %d in epoch %d is aborted, because a later epoch has begun and the outcome "
-        "was lost. With flush.messages=1, the outcome survives a power cut",
+        "was lost. With flush.messages=1, the outcome survives power loss",
         partition.log.partition,
         producer_id,
         entry.epoch,

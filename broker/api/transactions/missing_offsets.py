@@ -84,7 +84,7 @@ class MissingOffsets:
         self._warnings.warn(
             f"the connection of {context.client_address} is closed, so that librdkafka looks for the group's "
             f"coordinator again: no offsets have followed AddOffsetsToTxn within {PATIENCE_MS // 1000} s. The "
-            f"transaction of {name!r} goes on"
+            f"transaction of {name!r} continues"
         )
         context.close()
 

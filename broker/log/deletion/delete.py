@@ -87,7 +87,7 @@ def all_records(
     producers: ProducerStates | None = None,
 ) -> None:
     """Start the log anew at `offset`. `purge` and `producers` are those of the log that is going to be fetched."""
-    _require(reason.allows(log, offset), f"{log} must not start anew at {offset}: {reason.text}")
+    _require(reason.allows(log, offset), f"{log} must not restart at {offset}: {reason.text}")
     offsets = range(log.log_start_offset, log.log_end_offset)
     match reason:
         case reasons.Diverged() | reasons.ContradictsStore():

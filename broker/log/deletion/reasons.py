@@ -225,7 +225,7 @@ class Compacted:
 
 @dataclass
 class Repaired:
-    text = "a repair has written their segments anew"
+    text = "a repair has rewritten their segments"
     #: The offsets that `new` leaves out.
     given_up: Sequence[Span]
 

@@ -189,7 +189,7 @@ class PointTaker:
         await self._services.marks.check()
         lost = {key: found[0] for key, each in point.logs.items() if (found := points.missing_pieces(each, sizes))}
         for key, piece in lost.items():
-            log.warning("the object %s is missing or truncated, and its partition is copied anew", piece.name)
+            log.warning("the object %s is missing or truncated, and its partition is copied again", piece.name)
             del self._logs[key]
         if lost:
             raise PointFailed("the store lacks objects of the topic snapshots")

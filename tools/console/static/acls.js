@@ -75,7 +75,7 @@ function confirmCure({ access, entries, cures }, done) {
     ? "These entries are removed, for every client that they apply to. The client may then still need an allow entry."
     : "This entry is added. Any client can cause a denial, so allow only what you expect of this user.";
   const content = [h("p", access), h("p.muted", effect), entriesTable(entries), h("pre", cures.join("\n"))];
-  dialog("Cure the denial", isRemoval ? "Remove" : "Allow", content, async () => {
+  dialog("Fix the denial", isRemoval ? "Remove" : "Allow", content, async () => {
     await post(isRemoval ? "acls/remove" : "acls/add", { entries });
     toast(isRemoval ? "Removed the deny entries" : "Added the entry");
     done();
@@ -173,7 +173,7 @@ export function denialsTab({ show, guard, signal }) {
       [format.sentence(each.why), each.cures.map((cure) => h("code.command.muted", cure))],
       format.number(each.denials),
       format.time(each.last_denied_ms),
-      each.entries.length > 0 && changeButton("Cure", () => confirmCure(each, refresh)),
+      each.entries.length > 0 && changeButton("Fix", () => confirmCure(each, refresh)),
     ];
     const onchange = (text) => {
       filter = text.toLowerCase();
@@ -187,7 +187,7 @@ export function denialsTab({ show, guard, signal }) {
         h("p.muted", "Each broker in service remembers only its newest denials since its start."),
         view.problems.length > 0 && notice("warn", ...view.problems),
         shown.length
-          ? table(["Access", "State", "Reason and cure", "~#Denials", "~#Last", "#Change"], shown.map(row))
+          ? table(["Access", "State", "Reason and fix", "~#Denials", "~#Last", "#Change"], shown.map(row))
           : empty("No denials", filter ? "Change the search." : "A client that is denied appears here."),
       ),
     );

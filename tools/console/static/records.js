@@ -272,8 +272,8 @@ function progress(search, shown) {
 
 function emptyResult(search, newestFirst) {
   const { scanned, before, response, latest, values } = search;
-  if (unreadGap(search)) return empty("The search is not finished", "Go on with Read the rest.");
-  if (scanned && before && newestFirst) return empty("The search is not finished", "Go on with Older.");
+  if (unreadGap(search)) return empty("The search is not finished", "Click Read the rest.");
+  if (scanned && before && newestFirst) return empty("The search is not finished", "Click Older.");
   if (latest.warning) return empty("Nothing found, but the search is incomplete", "The warning says what it lacks.");
   if (scanned) return empty("No record matches", `Change the filters${before ? ", or search on with Older" : ""}.`);
   if (values.until && !before) return empty("No records in this range", "Change From or Until.");

@@ -34,7 +34,7 @@ export function usersTab({ show, guard, signal }) {
       name,
       mechanisms.join(", "),
       isOwn
-        ? h("span.muted", "the console's own login")
+        ? h("span.muted", "the console's own user")
         : h(
             "div.tools",
             changeButton("Change password", () => changePassword(name)),
@@ -76,7 +76,7 @@ export function usersTab({ show, guard, signal }) {
   }
 
   function remove(name) {
-    confirmByName("Delete", name, "The user can no longer log in. Its ACLs and quotas are kept.", async () => {
+    confirmByName("Delete", name, "The user can no longer authenticate. Its ACLs and quotas are kept.", async () => {
       const { has_acls: hasAcls } = await post("user/delete", { name });
       toast(`Deleted ${name}${hasAcls ? ". Its ACLs remain, and would apply to a new user with this name" : ""}`);
       refresh();

@@ -87,7 +87,7 @@ async def test_other_requests_are_rejected_before_authentication() -> None:
         assert client.transport.closed
         assert client.handlers.seen == []
         (error_text,) = client.owner.complaints
-        assert "Heartbeat is rejected because the client has not logged in" in error_text
+        assert "Heartbeat is rejected because the client has not authenticated" in error_text
         assert "security.protocol=SASL_PLAINTEXT" in error_text
 
 
@@ -159,7 +159,7 @@ async def test_a_client_that_does_not_authenticate_in_time_is_disconnected() -> 
     client.send(shake())
     await client.after(LOGIN_MS_MAX)
     assert client.transport.closed
-    assert "the client did not log in within 60 s" in client.owner.complaints[0]
+    assert "the client did not authenticate within 60 s" in client.owner.complaints[0]
 
 
 # SaslHandshake version 0: raw tokens without a request header.

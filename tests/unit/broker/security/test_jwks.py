@@ -91,7 +91,7 @@ async def test_failed_fetches_are_retried_with_backoff(
     keys = KeySet(SETTINGS, issuer.fetch, clock)
     task = asyncio.ensure_future(keys.run())
     await turn()
-    assert "OAUTHBEARER logins are not possible yet: no route" in caplog.text
+    assert "OAUTHBEARER authentication is not possible yet: no route" in caplog.text
     for pause_ms in (100, 200, 400, 400):
         requested = issuer.fetch_count
         clock.advance(pause_ms - 1)

@@ -107,10 +107,10 @@ def test_the_authorization_id_must_match_the_user() -> None:
 @pytest.mark.parametrize(
     ("spoil", "reason"),
     [
-        (lambda text: text.replace("clientserver", "client"), "belongs to another login"),
-        (lambda text: text.replace("clientserver", "xclientserver"), "belongs to another login"),
+        (lambda text: text.replace("clientserver", "client"), "belongs to another authentication"),
+        (lambda text: text.replace("clientserver", "xclientserver"), "belongs to another authentication"),
         (lambda text: text.replace("clientserver", "clientclientserver"), "librdkafka before 2.6.1"),
-        (lambda text: text.replace("biws", "eSws"), "belongs to another login"),
+        (lambda text: text.replace("biws", "eSws"), "belongs to another authentication"),
         (lambda text: text.replace("biws", "p"), "is malformed"),
         (lambda text: text.partition(",p=")[0], "is malformed"),
         (lambda text: text.partition(",p=")[0] + ",p=", "is malformed"),

@@ -157,13 +157,13 @@ def test_what_could_split_or_merge_clusters_is_refused(read, variables, cure):
     ],
 )
 def test_a_protected_zookeeper_does_not_become_an_open_controller(read, variable, on, off, others):
-    with pytest.raises(ConfigError, match=f"no login and no TLS: remove ({variable}|{on}) "):
+    with pytest.raises(ConfigError, match=f"no authentication and no TLS: remove ({variable}|{on}) "):
         read(others | {variable: on})
     assert config_of(read(others | {variable: off})).node_id == config_of(read(others)).node_id
 
 
 def test_a_zookeeper_with_only_a_secure_port_does_not_become_an_open_broker(read):
-    with pytest.raises(ConfigError, match="no login and no TLS"):
+    with pytest.raises(ConfigError, match="no authentication and no TLS"):
         read({"ZOOKEEPER_SECURE_CLIENT_PORT": "2182"})
 
 

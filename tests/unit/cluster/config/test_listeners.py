@@ -256,14 +256,14 @@ def test_an_unverified_issuer_causes_a_warning_unless_it_is_allowed(values):
     ["OUTT:SSL,CONTROLLER:PLAINTEXT", "EXTERNAL:SSL", "IN:PLAINTEXT OUT:SSL", "", "OUT:PLAINTEXT,CONTROLER:SSL"],
 )
 def test_a_misspelt_entry_that_would_leave_a_port_open_is_refused(entries):
-    with pytest.raises(ConfigError, match="would have no TLS and no login"):
+    with pytest.raises(ConfigError, match="would have no TLS and no authentication"):
         config(**{"listener.security.protocol.map": entries})
 
 
 @pytest.mark.parametrize("name", ["SASL_HOST", "EXTERNAL_SSL", "tls", "CLIENT-MTLS"])
 def test_a_listener_whose_name_promises_security_needs_an_entry(name):
     values = {"listeners": f"{BASE['listeners']},{name}://:9097"}
-    with pytest.raises(ConfigError, match=f"listener {name.upper()} would have no TLS and no login"):
+    with pytest.raises(ConfigError, match=f"listener {name.upper()} would have no TLS and no authentication"):
         config(**values)
     values["listener.security.protocol.map"] = f"OUT:SASL_PLAINTEXT,{name}:PLAINTEXT"
     assert listener(name.upper(), values).tls is None

@@ -13,8 +13,8 @@ KEY, FILE = "blumfeld.registry.listener", {"blumfeld.registry.client.config": "/
     ("listener", "values", "words"),
     [
         ("PLAINTEXT", {KEY: "http://127.0.0.1:8081"}, "not encrypted; unprotected: anyone on this machine may"),
-        ("SASL_SSL", {KEY: "https://:8081"} | FILE, "TLS; callers log in as users of the cluster"),
-        ("SSL", {KEY: "https://:8081"} | FILE, "unless /client.properties has a SASL login, anyone who reaches it"),
+        ("SASL_SSL", {KEY: "https://:8081"} | FILE, "TLS; callers authenticate as users of the cluster"),
+        ("SSL", {KEY: "https://:8081"} | FILE, "unless /client.properties has SASL credentials, anyone who reaches it"),
     ],
 )
 def test_the_port_is_described_with_its_protection(listener, values, words):

@@ -220,7 +220,7 @@ def test_a_wrong_password_is_rejected_and_never_logged(mechanism, caplog):
         values = speaking("SASL_PLAINTEXT")
         async with serving(values | login(mechanism)) as cluster:
             caller = cluster.node("broker-2", values | login(mechanism, password="guess"))
-            assert "the login failed: Authentication failed" in await cluster.refusal(caller)
+            assert "authentication failed: Authentication failed" in await cluster.refusal(caller)
 
     run(scenario)
     assert "wrong password for user 'node'" in caplog.text
