@@ -20,10 +20,11 @@ from tools.target import Target
 _TOPIC: Final = AclResourceType.TOPIC
 _WRITES_MAX: Final = 20
 _KNOWN_USER: Final = re.compile(r"wrong password for user '(.*)'")
-#: The fix for each reason that contains the text. The other reasons name their own.
+#: A reason gets the fix of the first text that it contains. The other reasons name their own fix.
 _FIXES: Final = {
     "wrong password": "give the client its user's password",
     "no such user": "create the user, or correct the client's user name",
+    "it disconnected": "this is harmless if the client was closed; otherwise give it the cluster's CA file",
     "does not trust": "give the client the cluster's CA file",
     "presented no certificate": "give the client the certificate of a user with mutual TLS",
     "certificate is not trusted": "give the client the certificate of a user with mutual TLS",

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 from cluster.config.node import BoundListener, NodeConfig
 from cluster.config.tls import ClientAuth
-from cluster.security.principals import ANONYMOUS, user
+from cluster.security.principals import user
 from testkit.local import denial_log
 from testkit.local.cluster import HOST, ClusterError, LocalCluster, key_stores_of, reconfigure_node
 from testkit.local.secure_clients import MECHANISM, USER, check_reserved_keys, secure_clients
@@ -49,30 +49,34 @@ def secure_listeners(cluster: LocalCluster, settings: Mapping[str, str]) -> "Aut
 
 
 def check_own_access(cluster: LocalCluster, *, is_secure: bool) -> None:
-    """Raise ClusterError if the fixtures, the commands and the schema registry could not use the cluster."""
+    """Raise ClusterError if the cluster's own tools could not connect, or could not administer a secured cluster."""
     node = cluster.nodes[0]
     config = node.config()
     listener = next((each for each in config.listeners if each.bind.port == node.port), None)
     if listener is None:
         problem: str | None = f"no client listener has the node's port {node.port} -> omit listeners and process.roles"
-    elif config.properties.integer("max.connections") == 0:
-        problem = "max.connections is 0 -> omit that key"
+    elif key := _zero_limit(config, listener):
+        problem = f"{key} is 0 -> omit that key"
     else:
-        problem = _secured_problem(config, listener) if is_secure else _plain_problem(config, listener)
+        problem = _secured_problem(config, listener) if is_secure else _plain_problem(listener)
     if problem:
         raise ClusterError(f"the settings lock out the cluster's own tools, because {problem}")
 
 
-def _plain_problem(config: NodeConfig, listener: BoundListener) -> str | None:
-    advice = "for TLS, users and ACLs, use --secure or secure=True instead"
-    if listener.tls or listener.sasl:
-        return f"the listener {listener.advertised.name} requires {listener.advertised.security_protocol} -> {advice}"
-    properties = config.properties
-    is_open = ANONYMOUS in properties.list("super.users") or properties.boolean("allow.everyone.if.no.acl.found")
-    # A user of another listener may add ACLs.
-    if properties.string("authorizer.class.name") and not is_open and len(config.listeners) == 1:
-        return f"authorizer.class.name denies everything to {ANONYMOUS} -> {advice}"
+def _zero_limit(config: NodeConfig, listener: BoundListener) -> str | None:
+    """Return the key of a connection limit that admits no client to `listener`."""
+    overrides = config.properties.listener_overrides(listener.advertised.name)
+    for key in ("max.connections", "max.connection.creation.rate"):
+        if config.properties.integer(key) == 0 or int(overrides.get(key, 1)) == 0:
+            return key
     return None
+
+
+def _plain_problem(listener: BoundListener) -> str | None:
+    if not (listener.tls or listener.sasl):
+        return None
+    advice = "for TLS, users and ACLs, use --secure or secure=True instead"
+    return f"the listener {listener.advertised.name} requires {listener.advertised.security_protocol} -> {advice}"
 
 
 def _secured_problem(config: NodeConfig, listener: BoundListener) -> str | None:

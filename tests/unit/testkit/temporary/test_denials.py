@@ -8,7 +8,9 @@ from broker.security.authorizer import AccessRules, Authorizer
 from cli.acl import run as acl_commands
 from cli.acl.command import add
 from client.admin.access_checks import AccessCheck
+from cluster.net.tls_server import _explain
 from cluster.security.acls import CLUSTER_NAME, OPERATIONS, Access, AccessReason, AclOperation, AclResourceType
+from testkit.local.denial_log import TLS, FailedConnection
 from testkit.temporary.denials import denials_of
 from tools.security.acl_rules import new_entries
 
@@ -49,6 +51,11 @@ def test_the_first_command_of_a_producers_denials_allows_it_to_write():
     for denial in denials_of([IDEMPOTENT_WRITE, describe, of_another_user], {})[:2]:
         assert subject_after(denial.commands[0]).may(AclOperation.WRITE, (TOPIC, "orders"))
         assert "other" not in str(denial)
+
+
+def test_a_client_that_disconnects_during_its_handshake_is_not_said_to_lack_the_ca_file():
+    [denial] = denials_of([FailedConnection(TLS, _explain(ConnectionResetError()))], {})
+    assert "harmless if the client was closed" in str(denial)
 
 
 def test_no_command_is_suggested_for_a_wildcard_or_for_what_is_allowed_now():

@@ -25,8 +25,10 @@ def check(directory, settings, *, is_secure):
     [
         (False, SCRAM | {"listeners": f"SASL_PLAINTEXT://127.0.0.1:19092,{CONTROLLER}"}, "use --secure"),
         (False, {"listeners": f"PLAINTEXT://127.0.0.1:9092,{CONTROLLER}"}, "port 19092"),
-        (False, AUTHORIZER | {"super.users": "User:admin"}, "denies everything"),
         (False, {"max.connections": "0"}, "max.connections"),
+        (False, {"max.connection.creation.rate": "0"}, "max.connection.creation.rate"),
+        (True, {"listener.name.sasl_ssl.max.connections": "0"}, "max.connections"),
+        (True, {"listener.name.sasl_ssl.max.connection.creation.rate": "0"}, "max.connection.creation.rate"),
         (True, SCRAM, "SCRAM-SHA-512"),
         (True, {"listener.name.sasl_ssl.sasl.enabled.mechanisms": "SCRAM-SHA-256"}, "SCRAM-SHA-512"),
         (True, {"super.users": "User:other"}, "super.users"),
@@ -44,9 +46,12 @@ def test_settings_that_lock_out_the_tools_are_refused(tmp_path, is_secure, setti
 @pytest.mark.parametrize(
     ("is_secure", "settings"),
     [
+        # Such a cluster starts, and lets a test see how its application handles denials.
+        (False, AUTHORIZER),
         (False, AUTHORIZER | {"super.users": "User:ANONYMOUS"}),
         (False, AUTHORIZER | {"allow.everyone.if.no.acl.found": "true"}),
         (False, AUTHORIZER | SCRAM | {"listeners": f"PLAINTEXT://:19092,SASL_PLAINTEXT://:9094,{CONTROLLER}"}),
+        (True, {"listener.name.ssl.max.connections": "0"}),
         (True, {"super.users": "User:admin;User:other", "sasl.enabled.mechanisms": "SCRAM-SHA-512"}),
     ],
 )
