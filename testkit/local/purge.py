@@ -1,6 +1,6 @@
 """Deletes the files of a local cluster, if `blumfeld up` has created everything in the cluster's directory.
 
-The contents of a node's data directory, and of the cluster's own directory in the object store, are not inspected.
+The contents of a node's log directories, and of the cluster's own directory in the object store, are not inspected.
 """
 
 import re
@@ -107,9 +107,11 @@ def _other_objects(store: Path, cluster_id: str) -> list[Path]:
 
 def _other_paths(directory: Path, own: set[Path]) -> Iterator[Path]:
     for path in directory.iterdir():
-        if path.is_dir() and any(each.parent == path for each in own):
+        if path in own or _LEFTOVER.fullmatch(path.name):
+            continue
+        if path.is_dir() and any(path in each.parents for each in own):
             yield from _other_paths(path, own)
-        elif path not in own and not _LEFTOVER.fullmatch(path.name):
+        else:
             yield path
 
 
@@ -125,6 +127,8 @@ def _own_paths(cluster: LocalCluster) -> Iterator[Path]:
         yield from (node.directory / "data", node.properties_file, node.log_file, previous_file(node.log_file))
         yield from (node.partition_marker_file, node.partitionable_marker_file)
         yield from (node.pause_marker_file, node.removal_marker_file)
+        base = node.directory.resolve()
+        yield from (node.directory / each.relative_to(base) for each in _log_directories(node) if base in each.parents)
         if (key_store := node.directory / "node.pem").exists():
             yield from (key_store, directory / "ca.pem")
     client_files = [directory / name for name in (CLIENT_FILE, JSON_FILE, LIBRDKAFKA_FILE)]

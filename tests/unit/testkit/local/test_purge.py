@@ -100,6 +100,28 @@ def test_a_log_directory_elsewhere_is_kept_and_reported(cluster, tmp_path):
     assert purge(cluster) == [elsewhere]
 
 
+@pytest.mark.parametrize("log_directory", ["disk", "data/disk", "mnt/disks/1"])
+def test_a_log_directory_in_the_nodes_directory_is_deleted_but_no_file_beside_it(cluster, log_directory):
+    reconfigure(cluster, {"log.dirs": log_directory})
+    for name in (f"node-1/{log_directory}/0.log", "node-1/data/lock"):
+        write(cluster, name)
+    file = write(cluster, "node-1/mnt/notes.txt")
+    with pytest.raises(ClusterError, match="holds node-1/mnt"):
+        purge(cluster)
+    file.unlink()
+    if not any(file.parent.iterdir()):
+        file.parent.rmdir()
+    assert purge(cluster) == []
+    assert not cluster.directory.exists()
+
+
+def test_a_log_directory_that_is_the_nodes_directory_does_not_hide_a_file_of_the_user(cluster):
+    reconfigure(cluster, {"log.dirs": "."})
+    write(cluster, "node-1/notes.txt")
+    with pytest.raises(ClusterError, match="has not created"):
+        purge(cluster)
+
+
 @pytest.mark.parametrize(
     ("working_directory", "arguments", "is_deleted"),
     [
