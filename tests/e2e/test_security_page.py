@@ -4,17 +4,19 @@ import re
 from pathlib import Path
 
 from testkit.local.free_ports import free_ports
+from tests.e2e.shown_output import assert_shown
 from tests.e2e.test_testing_page import run
 
 PAGE = (Path(__file__).parents[2] / "docs" / "security.md").read_text()
 EXAMPLES = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)
 
 
-def test_two_users_see_different_topics(tmp_path):
+def test_only_the_user_with_an_acl_may_write(tmp_path):
     commands = EXAMPLES[0].replace("--detach", f"--detach --port {free_ports(3)}")
-    output = run(tmp_path, "sh", "-ec", commands)
-    lists = re.findall(r"^TOPIC .*\n((?:\w+ +1 .*\n)+)", output, re.MULTILINE)
-    assert [re.findall(r"^\w+", names, re.MULTILINE) for names in lists[-2:]] == [["orders"], ["salaries"]]
+    try:
+        assert_shown(PAGE, run(tmp_path, "sh", "-ec", commands))
+    finally:
+        run(tmp_path, "sh", "-c", "blumfeld down --dir users-lab || true")
 
 
 def test_a_manually_configured_node_has_its_initial_admin_user(tmp_path):

@@ -11,9 +11,11 @@ import pytest
 from cluster.config.keys import BROKER_KEYS
 from testkit.local.free_ports import free_ports
 from testkit.temporary.defaults import TEST_SETTINGS
+from tests.e2e.shown_output import assert_shown
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs" / "testing.md").read_text()
+OPENING, _, SECTIONS = PAGE.partition("\n## ")
 
 
 def examples(language, page=PAGE):
@@ -31,13 +33,20 @@ def run(directory, *command, **variables):
     return done.stdout
 
 
+def test_the_first_example_prints_what_the_page_shows(tmp_path):
+    (tmp_path / "test_billing.py").write_text(*examples("python", OPENING))
+    assert_shown(OPENING, run(tmp_path, sys.executable, "-m", "pytest", "-p", "no:cacheprovider"))
+
+
 def test_the_tests_pass_as_one_project_with_the_settings_of_the_page(tmp_path):
     tests = [example for example in examples("python") if "def test" in example]
     tests += examples("python", (ROOT / "README.md").read_text())
     for number, example in enumerate(tests):
         (tmp_path / f"test_{number}.py").write_text(example)
     (tmp_path / "pyproject.toml").write_text(*examples("toml"))
-    assert f"{len(tests)} passed" in run(tmp_path, sys.executable, "-m", "pytest", "-p", "no:cacheprovider")
+    output = run(tmp_path, sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-rP")
+    assert f"{len(tests)} passed" in output
+    assert_shown(SECTIONS, output)
 
 
 def test_a_blocking_wait_in_an_async_test_says_why_it_fails_and_the_report_lists_the_rebalances(tmp_path):
