@@ -23,7 +23,12 @@ class MaintenanceParts:
         self._segment_keeper = SegmentKeeper(logs.files, clock, self._deleted_segments_bytes_max)
         logs.files.deleted_segments.may_name_sizes = lambda: replicas.image.supports(V0_10.level)
         self.erasures = ErasureExchange(
-            broker_id=config.node_id, files=logs.files, net=process.net, clock=clock, image=lambda: link.image
+            broker_id=config.node_id,
+            files=logs.files,
+            catalog=logs.catalog,
+            net=process.net,
+            clock=clock,
+            image=lambda: link.image,
         )
         self.repair = LogRepair(
             broker_id=config.node_id, logs=logs, replicas=replicas, net=process.net, flusher=flusher, clock=clock

@@ -9,6 +9,7 @@ from typing import Final
 
 from google.protobuf.message import DecodeError
 
+from broker.log.catalog.catalog import Catalog
 from broker.log.deletion.erasures import FILE, FILE_BYTES_MAX, Erasure, parse_erasures, render_erasures
 from broker.log.files import FileCache
 from cluster.ids import TopicIdPartition, Uuid
@@ -31,10 +32,18 @@ class ErasureExchange:
     """The constructor blocks."""
 
     def __init__(
-        self, *, broker_id: int, files: FileCache, net: Net, clock: Clock, image: Callable[[], MetadataImage]
+        self,
+        *,
+        broker_id: int,
+        files: FileCache,
+        catalog: Catalog,
+        net: Net,
+        clock: Clock,
+        image: Callable[[], MetadataImage],
     ) -> None:
         self._broker_id = broker_id
         self._disk = files.disk
+        self._catalog = catalog
         self._segments = files.deleted_segments
         self._erasures = erasures = files.deleted_segments.erasures
         self._net = net
@@ -45,43 +54,55 @@ class ErasureExchange:
         for key, offset in parse_erasures(read_optional_file(self._disk, FILE, FILE_BYTES_MAX) or b""):
             erasures.add(key, offset)
         self._changed, self._reading_due, self._awaited = Wakeup(), Wakeup(), Wakeup()
-        #: The sequence number up to which the erasures are stored, or have met a full disk.
+        #: The sequence number of the erasures that the file has.
         self._saved_sequence = erasures.sequence
-        #: The requests that wait for a write.
+        #: The number of requests that have waited for a write, and how many of them a write has served.
+        self._request_count = self._served_count = 0
         self._waiters: list[Wakeup] = []
         erasures.on_change, erasures.ask_others = self._changed.set, self._read_soon
         net.serve_call(READ_ERASURES, self._serve)
 
     async def save(self) -> None:
-        disk, failure = self._disk, None
+        failure = None
         while True:
             if failure is None:
                 await self._changed.wait()
-            sequence = self._erasures.sequence
+            request_count = self._request_count
             try:
-                await disk.start(partial(_save, disk, self._erasures.after(0))).wait()
+                await self._write(with_catalog=request_count > self._served_count)
                 failure = None
             except OSError as error:
                 log.log(logging.DEBUG if failure else logging.WARNING, "%s is not written yet: %s", FILE, error)
                 failure = error
             if failure is None or failure.errno in FULL:
-                self._saved_sequence = sequence
+                self._served_count = request_count
                 for waiter in self._waiters:
                     waiter.set()
             await self._awaited.wait_at_most(self._clock, PAUSE_MS if failure is None else INTERVAL_MS)
 
+    async def _write(self, *, with_catalog: bool) -> None:
+        if (sequence := self._erasures.sequence) > self._saved_sequence:
+            await self._disk.start(partial(_save, self._disk, self._erasures.after(0))).wait()
+            self._saved_sequence = sequence
+        if with_catalog:
+            await self._catalog.commit().wait()
+
     async def wait_until_saved(self, timeout_ms: int) -> bool:
-        """Return whether the present erasures were stored in time. A full disk counts as stored: it needs deletions."""
-        sequence, deadline_ms, waiter = self._erasures.sequence, self._clock.now_ms() + timeout_ms, Wakeup()
-        if self._saved_sequence < sequence:
-            self._awaited.set()
+        """Return whether the present erasures, and the logs' start offsets in the catalog, were stored in time.
+
+        On a full disk they count as stored, because that disk needs deletions.
+        """
+        self._request_count += 1
+        number, deadline_ms, waiter = self._request_count, self._clock.now_ms() + timeout_ms, Wakeup()
+        self._changed.set()
+        self._awaited.set()
         self._waiters.append(waiter)
         try:
-            while self._saved_sequence < sequence and (left_ms := deadline_ms - self._clock.now_ms()) > 0:
+            while self._served_count < number and (left_ms := deadline_ms - self._clock.now_ms()) > 0:
                 await waiter.wait_at_most(self._clock, left_ms)
         finally:
             self._waiters.remove(waiter)
-        return self._saved_sequence >= sequence
+        return self._served_count >= number
 
     async def read_others(self) -> None:
         while True:

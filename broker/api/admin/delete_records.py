@@ -2,10 +2,10 @@
 
 Versions 0-2. Offset -1 means the high watermark, which is also the upper limit (KIP-107). The leader's log start offset
 moves at once, and followers learn it with the next replication frame. Internal topics, and topics that are only
-compacted, are rejected. The response waits until this broker has stored the offset, so that no undo restores the
-records. If that outlasts the request's timeout, the partition gets REQUEST_TIMED_OUT. Only a full disk, which needs
-deletions, responds without having stored it. For a tiered partition, the response also waits until the controller has
-committed the offset.
+compacted, are rejected. The response waits until this broker has stored the offset, so that neither a crash nor an undo
+restores the records. If that outlasts the request's timeout, the partition gets REQUEST_TIMED_OUT. Only a full disk,
+which needs deletions, responds without having stored it. For a tiered partition, the response also waits until the
+controller has committed the offset.
 
 With tagged fields of ours, a client instead gives up damaged offsets of the replica on this broker, for any topic.
 Other tagged fields have that replica compacted now, or allow the deletion in a compacted topic.
