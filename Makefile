@@ -242,7 +242,7 @@ bench-tiered: $(VENV)/development $(MEASURED)/ready
 	@PYTHONPATH=. $(MEASURE) bench/tiered.py $(or $(PICK),write replay distant recover age)
 
 # Several of these measure code that they import, so all run the tuned build in $(VENV).
-BENCH_SCRIPTS := bench-brokers bench-clients bench-faults bench-rest-proxy bench-scale bench-search bench-suites bench-transports
+BENCH_SCRIPTS := bench-brokers bench-clients bench-faults bench-rest-proxy bench-scale bench-search bench-suites bench-transports bench-worker
 .PHONY: $(BENCH_SCRIPTS)
 ## one broker on a machine beside two
 bench-brokers:
@@ -260,6 +260,8 @@ bench-search:
 bench-suites:
 ## our HTTP/2 between nodes beside grpcio; OPTIONS=--help
 bench-transports:
+## Consumer.run beside pyrallel-consumer; OPTIONS=--help
+bench-worker:
 $(BENCH_SCRIPTS): bench-%: $(VENV)/development
 	@$(BIN)/python bench/$(subst -,_,$*).py $(OPTIONS)
 
