@@ -37,6 +37,8 @@ RESET_TARGETS: Final[Mapping[str, int | None]] = {
 #: The last Fetch version that identifies topics by name.
 _VERSION_WITH_NAMES: Final = 12
 _NO_OFFSET: Final = -1
+#: The next heartbeat brings the new epoch, or reports the partitions as lost.
+_OUTDATED_MEMBER: Final = (ErrorCode.STALE_MEMBER_EPOCH, ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH)
 _DENIALS: Final = (ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.GROUP_AUTHORIZATION_FAILED)
 
 
@@ -336,7 +338,7 @@ class Fetcher:
         state.resolving = False
         state.retry_at_ms = now_ms + self._settings.retry_backoff_ms
         state.outage.on_failure(error)
-        if not error.code.retriable and error.code is not ErrorCode.STALE_MEMBER_EPOCH:
+        if not error.code.retriable and error.code not in _OUTDATED_MEMBER:
             state.error = error
 
     def resets_due(self, now_ms: int) -> dict[TopicPartition, int]:
