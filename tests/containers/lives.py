@@ -1,4 +1,7 @@
-"""Generates lives of compose files: a shape, the services that have volumes, and what people then do."""
+"""Generates lives of compose files: a shape, the services that have volumes, and what people then do.
+
+After each step, the cluster serves its old topic and a new group, at the latest after a fix that a log suggests.
+"""
 
 import random
 from collections.abc import Iterator, Mapping

@@ -2,6 +2,8 @@
 
 The listing has the files of the log directory itself, and those of the logs that `stored_topics.py` judges. A fault
 leaves one file of the catalog and one in-sync replica of each log intact. Only `lose_all_copies` leaves no replica.
+
+F2: all replicas become whole, and nothing has to be given up while a replica has the records.
 """
 
 import logging

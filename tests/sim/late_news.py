@@ -2,6 +2,8 @@
 
 In each round a leader is paused until it is replaced, and wakes to writes with acks=1. Idempotent producers take their
 metadata at that time, and use it long after the leadership has gone back. The history of the run judges all writes.
+
+No acknowledged record is lost, and no batch passes an earlier one (S15).
 """
 
 import asyncio

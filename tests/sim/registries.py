@@ -1,4 +1,7 @@
-"""Two schema registries with generated requests, under pauses, kills, cut links and failovers of brokers."""
+"""Two schema registries with generated requests, under pauses, kills, cut links and failovers of brokers.
+
+An acknowledged id or version never changes its meaning, and each serializer gets an id with its own message indexes.
+"""
 
 import asyncio
 import json

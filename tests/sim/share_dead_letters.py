@@ -1,4 +1,7 @@
-"""The invariant of a share group's dead-letter topic (Q5), checked against the committed logs at the end of a run."""
+"""The invariant of a share group's dead-letter topic (Q5), checked against the committed logs at the end of a run.
+
+The topic has exactly the records that were given up, with their origin, cause and content.
+"""
 
 from cluster.ids import TopicIdPartition, TopicPartition
 from cluster.records.batch import parse_header

@@ -2,6 +2,12 @@
 
 A deposed leader that has not heard of its successor may still deliver records, as in Kafka. So a delivery is checked
 only if its broker was the true leader, in one epoch, from the request to the response.
+
+- Q1 a record has one holder
+- Q2 no record is delivered after its confirmation
+- Q3 delivery counts rise within the limit
+- Q4 every record ends
+- Q6 retry delays are kept
 """
 
 from collections import defaultdict

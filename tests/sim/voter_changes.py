@@ -1,4 +1,7 @@
-"""A simulated administrator that removes and adds voters, so that the quorum has one, two or three of them."""
+"""A simulated administrator that removes and adds voters, so that the quorum has one, two or three of them.
+
+V1: two disjoint groups of controllers can never both elect a leader.
+"""
 
 from client.errors import ClientError
 from cluster.errors import ErrorCode

@@ -1,4 +1,4 @@
-"""The cases in which a partition may wait for the operator. docs/verification.md lists them too.
+"""The cases in which a partition may wait for the operator.
 
 The simulation decides this from the faults that it has made, and not from what the status says.
 """

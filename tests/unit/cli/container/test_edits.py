@@ -1,4 +1,8 @@
-"""Generated edits of a service's mounts, directories, passwords and variables, by a user who follows the log."""
+"""Generated edits of a service's mounts, directories, passwords and variables, by a user who follows the log.
+
+No node starts empty while its data is still mounted. Each start names a password that has left the file, and every
+variable that it ignores.
+"""
 
 import asyncio
 import logging

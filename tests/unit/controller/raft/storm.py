@@ -1,4 +1,7 @@
-"""Random faults for a rig, from a seed: crashes, power losses, partitions, resets, delays, proposals, snapshots."""
+"""Random faults for a rig, from a seed: crashes, power losses, partitions, resets, delays, proposals, snapshots.
+
+Up to five voters, which also lose their disks, must keep Raft's safety, and never have two majorities.
+"""
 
 import random
 from collections.abc import Callable

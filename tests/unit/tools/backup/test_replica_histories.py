@@ -1,4 +1,7 @@
-"""Incremental backups of a compacted partition whose replicas differ, while the leader changes between requests."""
+"""Incremental backups of a compacted partition whose replicas differ, while the leader changes between requests.
+
+No backup misses a tombstone.
+"""
 
 import random
 from contextlib import suppress
