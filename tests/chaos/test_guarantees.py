@@ -76,5 +76,5 @@ class Site:
 def test_the_guarantee_holds_and_a_warning_names_the_failure(tmp_path, row):
     with Lab(tmp_path, settings=DEFAULTS, intercepted=row in WRONG_CLOCKS) as lab:
         asyncio.run(row(Site(lab)))
+        asyncio.run(rows.until_named_in(lambda: logged_warnings(lab.local.nodes), row))
         lab.check_logs()
-        rows.assert_named_in(logged_warnings(lab.local.nodes), row)

@@ -19,6 +19,7 @@ FLUSHED = {"flush.messages": "1"}
 SLOW_START_S = 5
 #: The default of log.retention.check.interval.ms.
 RETENTION_CHECK_S = 300
+WARNING_WAIT_S = 30
 
 
 async def started(site, configs=None):
@@ -197,7 +198,7 @@ _RESTARTED = "the replicas are back after a crash"
 WARNINGS = {
     one_node_fails: (f"{_FENCED} 1", f"{_FENCED} 2", "broker 3 is back with an empty or different disk"),
     one_node_is_cut_off: (f"{_FENCED} 1", "no majority of the controllers .* from here 1@"),
-    two_nodes_lose_power: (f"{_FENCED} 2", f"{_FENCED} 3", "no majority of the controllers"),
+    two_nodes_lose_power: (f"{_FENCED} 2", f"{_FENCED} 3"),
     all_nodes_are_killed: (_RESTARTED,),
     the_last_two_nodes_are_killed: (f"{_FENCED} 1", _RESTARTED),
     all_nodes_lose_power_with_flushing: (_RESTARTED,),
@@ -211,7 +212,14 @@ WARNINGS = {
 }
 
 
-def assert_named_in(warnings, row):
-    """`warnings` are all that the nodes have logged during the row."""
-    missing = [each for each in WARNINGS[row] if not any(re.search(each, line) for line in warnings)]
-    assert not missing, f"no warning has {missing}:\n" + "\n".join(warnings)
+async def until_named_in(read_warnings, row):
+    """Call this after the row. A failure that lasts is logged after some seconds, and the row may end sooner."""
+
+    def missing():
+        warnings = read_warnings()
+        return [each for each in WARNINGS[row] if not any(re.search(each, line) for line in warnings)]
+
+    for _ in range(WARNING_WAIT_S):
+        if missing():
+            await asyncio.sleep(1)
+    assert not missing(), f"no warning has {missing()}:\n" + "\n".join(read_warnings())

@@ -19,13 +19,14 @@ from client.consumer.consumer import Consumer
 from client.producer.producer import Producer
 from cluster.ids import TopicPartition
 from cluster.storage import replace_file
-from tests.guarantees.rows import FLUSHED, NODES, ROWS, SLOW_START_S, assert_named_in, in_sync, started
+from tests.guarantees.rows import FLUSHED, NODES, ROWS, SLOW_START_S, in_sync, started, until_named_in
 from tests.sim import disk
 from tests.sim.differing_inputs import give, set_clock
 from tests.sim.disk import Folder, Medium, SimDisk
 from tests.sim.story_cluster import StoryCluster
 
 T0 = TopicPartition("t", 0)
+CLIENT_LOG = "blumfeld.client"
 WAYS = [ways for ways in product(("stop", "kill", "power", "disk"), repeat=3) if ways.count("disk") < 2]
 #: Each node leads a partition, so one order of going down stands for all. It has a pause between two failures.
 OUTAGES = list(product(WAYS, (0, 0.05, 3), permutations(NODES), ("flushed", "unflushed"), ("nodes", "brokers")))
@@ -109,11 +110,11 @@ def test_the_guarantee_holds_and_a_warning_names_the_failure(row, monkeypatch, c
     async def story(site):
         logging.disable(logging.INFO)
         await row(site)
+        await until_named_in(lambda: [each.getMessage() for each in caplog.records if each.name != CLIENT_LOG], row)
 
     monkeypatch.setattr(disk, "POWER_CUT_EFFECTS", disk.POWER_CUT_EFFECTS[:1])
     # With this seed, the new controller finds the stopped broker dead before those that lost power.
     Site(seed=5).run(story)
-    assert_named_in([each.getMessage() for each in caplog.records if each.name != "blumfeld.client"], row)
 
 
 @pytest.mark.parametrize("is_lost", [False, True])
