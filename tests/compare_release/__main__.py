@@ -7,6 +7,7 @@ without their C modules.
 
 import argparse
 import multiprocessing
+import signal
 import subprocess
 import sys
 import tempfile
@@ -16,7 +17,7 @@ from pathlib import Path
 
 from tests.chaos.machine import NotAllowed
 from tests.compare_release import work
-from tests.compare_release.facts import differences
+from tests.compare_release.facts import differences, row_failures
 from tests.compare_release.failures import observe_row
 from tests.compare_release.release import Release
 from tests.guarantees import rows
@@ -67,7 +68,7 @@ def compare_failures(releases, last_start_s):
                     finish(row, start(quick, row))
         finish(SLOW_ROW, slow_futures)
     for row, (old, new) in runs.items():
-        yield f"{row.__name__} ({len(old)} of {RUNS_MAX} runs)", differences(old, new)
+        yield f"{row.__name__} ({len(old)} of {RUNS_MAX} runs)", differences(old, new) + row_failures(new)
 
 
 def show_progress(text):
@@ -91,6 +92,8 @@ def main():
     for commit in commits.values():
         if subprocess.run(["git", "cat-file", "-e", f"{commit}^{{commit}}"], cwd=ROOT, capture_output=True).returncode:
             parser.error(f"this checkout does not have the commit {commit}")
+    # The clusters of the ordinary work are detached, so only the exit of `with` stops them.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     with tempfile.TemporaryDirectory() as temporary:
         directory = (options.keep or Path(temporary)).resolve()
         releases = old, new = [Release(commit, directory / name) for name, commit in commits.items()]

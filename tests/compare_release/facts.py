@@ -2,6 +2,7 @@
 
 import json
 import re
+from collections import Counter
 from contextlib import suppress
 from typing import NamedTuple
 
@@ -17,6 +18,8 @@ _LISTS = re.compile(r"N(?:(?:,| and) N)+")
 _WARNING_CHARS = 80
 #: What a busy machine causes on any release.
 _OF_THE_MACHINE = re.compile("event loop has been stalled|process was paused|a sync is slow")
+#: The start of the fact that a row of the guarantees has failed.
+ROW_FAILS = "the row fails"
 
 
 class Observation(NamedTuple):
@@ -74,3 +77,9 @@ def differences(old, new):
     if before is not None and after > max(SLOWER_FACTOR * before, before + SLOWER_S_MIN):
         lines.append(f"slower: {after:.2f} s instead of {before:.2f} s")
     return lines
+
+
+def row_failures(runs):
+    """Describe each failed run of a row. A guarantee must hold in all runs, whatever the other release does."""
+    failures = Counter(fact for each in runs for fact in each.facts if fact.startswith(ROW_FAILS))
+    return [f"in {count} of {len(runs)} runs of the new release, {fact}" for fact, count in failures.items()]

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from tests.chaos.lab import Lab
 from tests.chaos.test_guarantees import DEFAULTS, WRONG_CLOCKS, Site
-from tests.compare_release.facts import Observation, warning_kinds
+from tests.compare_release.facts import ROW_FAILS, Observation, warning_kinds
 from tests.e2e.harness import logged_warnings
 
 
@@ -24,5 +24,5 @@ def observe_row(row, sources):
             asyncio.run(row(Site(lab)))
             outcome = "the guarantee holds"
         except Exception as error:
-            outcome = f"the row fails with {type(error).__name__}"
+            outcome = f"{ROW_FAILS} with {type(error).__name__}"
         return Observation(frozenset({outcome, *warning_kinds(logged_warnings(lab.local.nodes))}))

@@ -43,6 +43,14 @@ def test_a_fact_differs_only_if_all_runs_of_one_release_have_it_and_no_run_of_th
     assert differences(old, new) == ["gone: always", "new:  added"]
 
 
+def test_a_guarantee_that_fails_in_one_run_is_reported_although_the_next_run_passes():
+    holds, fails = observed("the guarantee holds"), observed(f"{facts.ROW_FAILS} with AssertionError")
+    assert facts.row_failures([holds, holds]) == []
+    assert facts.row_failures([fails, holds]) == [
+        "in 1 of 2 runs of the new release, the row fails with AssertionError"
+    ]
+
+
 @pytest.mark.parametrize(("before", "after", "count"), [(0.5, 1.6, 1), (0.5, 1.4, 0), (0.001, 0.02, 0), (11, 0.5, 0)])
 def test_a_step_is_slower_if_it_takes_three_times_as_long_and_more_than_a_moment(before, after, count):
     assert len(differences([observed(seconds=before)], [observed(seconds=after)])) == count
