@@ -36,9 +36,10 @@ async def ask_leaders(
     def retriable_errors() -> dict[TopicPartition, KafkaError]:
         return {key: each for key, each in results.items() if isinstance(each, KafkaError) and each.code in retry_on}
 
-    async def ask_leader(connection: Connection, epochs: LeaderEpochs) -> None:
+    async def ask_leader(leader_id: int, epochs: LeaderEpochs) -> None:
         try:
-            responses = await ask(connection, epochs)
+            # Each leader's task connects by itself, so that a silent broker delays only its own partitions.
+            responses = await ask(await cluster.connection(leader_id), epochs)
             error: KafkaError = failure(
                 ErrorCode.UNKNOWN_SERVER_ERROR, detail="the broker omitted this partition from its response"
             )
@@ -48,14 +49,14 @@ async def ask_leaders(
             keep(partition, responses.get(partition, error))
 
     async def attempt() -> None:
-        by_leader: dict[Connection, dict[str, dict[int, int]]] = {}
+        by_leader: dict[int, dict[str, dict[int, int]]] = {}
         for partition in sorted(retriable_errors() or partitions):
             try:
-                connection, epoch = await cluster.leader_connection(partition, deadline)
+                leader_id, epoch = await _find_leader(cluster, partition, deadline)
             except KafkaError as error:
                 keep(partition, error)
             else:
-                by_leader.setdefault(connection, {}).setdefault(partition.topic, {})[partition.partition] = epoch
+                by_leader.setdefault(leader_id, {}).setdefault(partition.topic, {})[partition.partition] = epoch
         await asyncio.gather(*map(ask_leader, by_leader, by_leader.values()))
         for unresolved in retriable_errors().values():
             raise unresolved
@@ -68,3 +69,12 @@ async def ask_leaders(
         for partition in partitions:
             results.setdefault(partition, error)
     return changes.explain({partition: results[partition] for partition in sorted(partitions)})
+
+
+async def _find_leader(cluster: Cluster, partition: TopicPartition, deadline: Deadline) -> tuple[int, int]:
+    """Return the leader's id and epoch. Raises ClientError."""
+    topic = await cluster.topic(partition.topic, deadline)
+    if partition.partition not in topic.partitions:
+        await cluster.refresh(deadline)
+        topic = await cluster.topic(partition.topic, deadline)
+    return cluster.leader_of(topic, partition.partition), topic.partitions[partition.partition].leader_epoch
