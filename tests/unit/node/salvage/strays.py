@@ -9,15 +9,16 @@ from cluster.records.record import ControlType, EndTxnMarker, NewRecord, build_b
 from node.salvage.recovery import reset_node
 
 PARTITION = TopicPartition("orders", 0)
+TOPIC_ID = Uuid(b"t" * 16)
 START_OFFSET = 3
 
 
-def write_stray(root, *, rounds=4, gap=0, leaves_open=False):
+def write_stray(root, *, rounds=4, gap=0, leaves_open=False, topic_id=TOPIC_ID):
     """Return the stray directory, and the values that a read_committed consumer got, by offset."""
     disk, expected = HostDisk(str(root)), {}
     logs = open_log_dir(disk, cluster_id="cluster", node_id=1, new_directory_id=Uuid(b"d" * 16))
     logs.load(lambda _: LogConfig())
-    log = logs.create_partition(PARTITION, Uuid(b"t" * 16), LogConfig(segment_bytes=600))
+    log = logs.create_partition(PARTITION, topic_id, LogConfig(segment_bytes=600))
 
     def append(batch):
         stamp(batch, log.log_end_offset + gap, 0)
