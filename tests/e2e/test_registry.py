@@ -20,6 +20,7 @@ import pytest
 from blumfeld.testing import _wait_for, local_cluster
 from testkit.local.cluster import CONTROLLER_PORT_OFFSET
 from testkit.local.free_ports import free_ports
+from tests.e2e.shown_output import assert_shown
 from tests.releases import extract
 from tests.unit.node.registry.protobuf_files import JAVA, PYTHON, SERIALIZERS, SOURCE, Box
 
@@ -273,9 +274,10 @@ def test_up_starts_nothing_if_the_registry_would_share_a_port(tmp_path, offset, 
     assert not (tmp_path / "node-1" / "node.log").exists()
 
 
-def test_the_example_of_the_manual_prints_what_its_comments_say():
-    script = (Path(__file__).parents[2] / "docs" / "schemas.md").read_text().split("```")[1].removeprefix("sh")
-    command = [sys.executable, "-m", "blumfeld", "run", "-n", "1", "--", "sh", "-c", script]
-    lines = subprocess.run(command, check=True, capture_output=True, text=True).stdout.splitlines()
-    comments = [line.partition("  # ")[2] for line in script.splitlines() if "  # " in line]
-    assert [comment in line for comment, line in zip(comments, lines, strict=True)] == [True] * 3
+def test_the_example_of_the_manual_prints_what_the_page_shows(tmp_path):
+    page = (Path(__file__).parents[2] / "docs" / "schemas.md").read_text()
+    (tmp_path / "orders.sh").write_text(page.split("```")[1].removeprefix("sh"))
+    command = [sys.executable, "-m", "blumfeld", "run", "-n", "1", "--", "sh", "orders.sh"]
+    variables = os.environ | {"PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"}
+    done = subprocess.run(command, cwd=tmp_path, env=variables, check=True, capture_output=True, text=True)
+    assert_shown(page, done.stdout + done.stderr)
