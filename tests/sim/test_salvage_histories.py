@@ -304,4 +304,4 @@ def load(directory, disk):
 @pytest.mark.parametrize("bug", BUGS, ids=lambda bug: bug.name)
 def test_a_bug_that_is_planted_in_salvage_is_found(bug, tmp_path, monkeypatch, capsys):
     with bug.planted(), pytest.raises(AssertionError, match=r"^salvage: "):
-        [salvage_records(seed, tmp_path / str(seed), monkeypatch, capsys) for seed in range(12)]
+        [salvage_records(seed, tmp_path / str(seed), monkeypatch, capsys) for seed in SEEDS]
