@@ -14,6 +14,7 @@ from client.consumer.fetcher import Fetcher, FetchStatus
 from client.consumer.open_records import OpenRecords
 from client.consumer.progress import Progress
 from client.consumer.ready_records import ReadyRecords
+from client.errors import disconnected
 from client.network.missing_topics import MissingTopics
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
@@ -51,8 +52,10 @@ class ConsumerHealth:
     partitions: Mapping[TopicPartition, PartitionHealth]
 
 
-#: The health of a consumer that is closed.
-CLOSED = ConsumerHealth(trouble=None, membership="none", fetch_age_ms=None, commit_age_ms=None, partitions={})
+def closed_health(run_trouble: KafkaError | None) -> ConsumerHealth:
+    """An exception that ends a worker's thread or task closes its consumer, while the process may keep running."""
+    trouble = run_trouble or disconnected("", "the consumer is closed", "create a new one")
+    return ConsumerHealth(trouble=trouble, membership="none", fetch_age_ms=None, commit_age_ms=None, partitions={})
 
 
 @dataclass(frozen=True, slots=True)

@@ -209,8 +209,7 @@ class Cluster:
                 with changes.attempt():
                     return await _within(deadline, attempt)
             except KafkaError as error:
-                if error.code in retry_on:
-                    changes.on_retriable(error)
+                changes.on_failed(error)
                 if error.code in STALE_METADATA:
                     self._stale = True
                 delay_ms = backoff.next_ms()

@@ -1,4 +1,4 @@
-"""Notes in a call's errors that an earlier attempt may have succeeded. A retry often fails for that very reason.
+"""Notes in a call's errors that an attempt may have succeeded. A retry often fails for that very reason.
 
 An attempt calls `on_change_sent` before it sends a request that changes something. `Cluster.retrying` does the rest.
 """
@@ -25,7 +25,7 @@ _INCONCLUSIVE: Final = frozenset(
         ErrorCode.KAFKA_STORAGE_ERROR,
     }
 )
-_NOTE: Final = "this call may have succeeded, as an earlier response was lost or inconclusive"
+_NOTE: Final = "this call may have succeeded, as a response was lost or inconclusive"
 _ADVICE: Final = "check whether it has taken effect before you repeat or change it"
 
 
@@ -47,7 +47,7 @@ class SentChanges:
             with suppress(ValueError):
                 _current.reset(token)
 
-    def on_retriable(self, error: KafkaError) -> None:
+    def on_failed(self, error: KafkaError) -> None:
         """The last attempt has failed."""
         self.may_have_succeeded |= self._has_attempt_sent and error.code in _INCONCLUSIVE
 

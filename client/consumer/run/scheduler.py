@@ -137,10 +137,10 @@ class Scheduler:
         self._release(job)
         self._advance(job.lane)
 
-    def on_failed(self, job: Job, now_ms: int, chance: float) -> AfterFailure:
+    def on_failed(self, job: Job, now_ms: int, chance: float, *, may_give_up: bool = True) -> AfterFailure:
         """`chance` is a random number in [0, 1), for the jitter of the backoff."""
         options = self._options
-        if job.attempts > options.retries and not job.is_revoked:
+        if may_give_up and job.attempts > options.retries and not job.is_revoked:
             return AfterFailure.GIVE_UP
         if job.is_revoked or self.is_stopped:
             self.finish(job)

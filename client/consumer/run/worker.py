@@ -71,6 +71,8 @@ class Worker:
         self._next_report_ms = 0
         #: The only task that may poll.
         self.task = asyncio.current_task()
+        #: The task that is closing the consumer. If it is a handler's, cancelling it would lose the last commit.
+        self.closing_task: asyncio.Task[Any] | None = None
         #: What `run` raises.
         self.failure: BaseException | None = None
         #: Whether the wait for the handlers is over. The outcome of a handler then counts for nothing.
@@ -197,7 +199,10 @@ class Worker:
         self._wake_if_room()
 
     async def _on_failed(self, job: Job, error: BaseException) -> None:
+        may_give_up = True
         if isinstance(error, asyncio.CancelledError):
+            # A program that shuts down may cancel all its tasks, which says nothing about the record.
+            may_give_up = not (self._consumer.is_stopped or (self.task is not None and self.task.cancelling()))
             cancellation, error = error, RuntimeError("the handler was cancelled")
             error.__cause__ = cancellation
         if self.has_ended:
@@ -206,7 +211,8 @@ class Worker:
             self._fail(error)
             self._finish(job, is_done=False)
         else:
-            outcome = self._scheduler.on_failed(job, self._clock.now_ms(), self._cluster.rng.random())
+            chance = self._cluster.rng.random()
+            outcome = self._scheduler.on_failed(job, self._clock.now_ms(), chance, may_give_up=may_give_up)
             if outcome is AfterFailure.GIVE_UP:
                 await self._give_up(job, error)
             else:
@@ -274,7 +280,8 @@ class Worker:
             try:
                 if self._handler.is_cancellable:
                     for slot in self._slots:
-                        slot.cancel()
+                        if slot is not self.closing_task:
+                            slot.cancel()
                     await self._wait_for_slots(_CANCELLED_MS)
             finally:
                 self._handler.close()

@@ -125,6 +125,16 @@ def test_the_error_of_a_retry_gives_no_advice_that_assumes_a_failure() -> None:
     run(scenario)
 
 
+def test_a_change_without_a_response_may_have_succeeded() -> None:
+    async def scenario(fake: FakeCluster, admin: Admin) -> None:
+        await admin.describe_cluster()
+        fake.script(CREATE_TOPICS, InjectedFault.SILENCE)
+        with pytest.raises(ClientError, match=r"REQUEST_TIMED_OUT.*this call may have succeeded"):
+            await admin.create_topic(NewTopic(name="orders"), timeout_ms=100)
+
+    run(scenario)
+
+
 @pytest.mark.parametrize("lost", ["lookup", "validation"])
 def test_an_error_has_no_note_if_no_earlier_attempt_can_have_changed_anything(lost) -> None:
     async def scenario(fake: FakeCluster, admin: Admin) -> None:

@@ -3,6 +3,7 @@
 import asyncio
 import signal
 import time
+from contextlib import suppress
 
 import pytest
 
@@ -362,5 +363,54 @@ def test_a_signal_stops_the_run_unless_the_program_handles_it(number, has_handle
         finally:
             signal.signal(number, before)
         assert (committed(fake), own) == ((3, [number]) if has_handler else (1, []))
+
+    run(scenario)
+
+
+def test_a_shutdown_that_cancels_every_task_makes_no_dead_letter():
+    async def scenario(fake):
+        async def handle(_record):
+            handlers.append(asyncio.current_task())
+            await asyncio.Event().wait()
+
+        fake.add_topic("dead")
+        handlers = []
+        async with assigned(fake) as consumer:
+            task = asyncio.create_task(consumer.run(handle, retries=0, dead_letter_topic="dead"))
+            await until(lambda: handlers)
+            for each in (*handlers, task):
+                each.cancel()
+            await asyncio.wait([task])
+            assert (committed(fake), consumer.trouble) == (0, None)
+        assert not fake.topics["dead"].logs[0].batches
+
+    run(scenario)
+
+
+def test_a_handler_that_closes_the_consumer_commits_the_earlier_records():
+    async def scenario(fake):
+        async def handle(record):
+            if record.offset == 2:
+                await consumer.close()
+
+        async with assigned(fake, acknowledgement_wait_ms=20) as consumer:
+            await consumer.run(handle)
+        assert committed(fake) == 2
+
+    run(scenario)
+
+
+@pytest.mark.parametrize(("has_failed", "text"), [(True, "no such customer"), (False, "the consumer is closed")])
+def test_a_closed_consumer_is_not_healthy(has_failed, text):
+    async def scenario(fake):
+        async def handle(_record):
+            if has_failed:
+                raise LookupError("no such customer")
+            consumer.stop()
+
+        with suppress(LookupError):
+            async with assigned(fake) as consumer:
+                await consumer.run(handle, retries=0)
+        assert text in str(consumer.trouble)
 
     run(scenario)
