@@ -33,7 +33,7 @@ def test_the_examples_of_the_readme_and_the_client_page_run_in_order(tmp_path):
     try:
         assert run_page("README.md", tmp_path, port).splitlines().count("hello") == 1
         output = run_page("docs/client.md", tmp_path, port)
-        assert "RecordMetadata(topic='orders'" in output
+        assert_shown((ROOT / "docs/client.md").read_text(), output)
         assert re.search(r"^packed b.*^copied b", output, re.MULTILINE | re.DOTALL)
         assert "{'carol': None}" in output
         assert "item='tea' count=2" in output
