@@ -90,7 +90,8 @@ class Member:
             if self.running and site.chance(0.1):
                 self.rng.choice(list(self.running)).cancel()
             if self.group.is_done:
-                await site.until(self.is_idle_and_healthy, "an idle member reports trouble or lag")
+                # A cancelled run may still be making its last commit. Nothing polls after it, which is trouble.
+                await site.until(lambda: run.done() or self.is_idle_and_healthy(), "an idle member is not healthy")
             if self.group.is_done or site.chance(0.02):
                 consumer.stop()
             elif site.chance(0.03):
