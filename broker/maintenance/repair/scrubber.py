@@ -127,14 +127,16 @@ class Scrubber:
             # An append or a truncation that finds the index corrupt does not fail, and so reports nothing.
             self._on_storage_error(FileMissing(segment.txn_index.path))
         indexes = IndexCheck(segment.base_offset, *await self._read_indexes(segment))
-        position, offset, end, is_intact = 0, segment.base_offset, segment.size, True
+        position, offset, end, awaits_repair = 0, segment.base_offset, segment.size, False
         while True:
             runner.check()
             checked = await self._check(runner, partition_log, segment, position, offset)
             for batch_position, header in checked.batches:
                 indexes.on_batch(batch_position, header)
             if (damage := checked.damage) is not None:
-                is_intact, path = False, segment.path(names.LOG_SUFFIX)
+                # Damage below the log start offset is never repaired. Once it is known, a rebuild passes over it.
+                awaits_repair |= damage.next_offset > partition_log.log_start_offset or damage not in segment.damage
+                path = segment.path(names.LOG_SUFFIX)
                 self._on_storage_error(LogCorrupt(path, damage.start, damage.first_offset, "the batch is corrupt"))
             size = checked.position - position
             self.verified_bytes += size
@@ -143,7 +145,7 @@ class Scrubber:
             if checked.is_at_end or (position >= end and segment.size > end):
                 break
         runner.check()
-        if is_intact and not indexes.all_matched:
+        if not awaits_repair and not indexes.all_matched:
             self.rewritten_files += 1
             log.warning(
                 "%s: an index of segment %d was corrupt and is rebuilt", partition_log.partition, segment.base_offset

@@ -88,6 +88,28 @@ def test_no_damaged_field_of_a_deleted_abort_marker_changes_what_readers_get(wit
     run(scene)
 
 
+@pytest.mark.parametrize("damaged_offset", [0, 1])
+def test_the_scrubber_rebuilds_a_corrupt_index_beside_deleted_damage_once(damaged_offset, caplog):
+    async def scene():
+        media, _ = written(ONE_PRODUCER, is_compacted=False)
+        brokers = harmed, intact = replicas_on(media, "compact,delete")
+        for broker in brokers:
+            broker.start()
+            broker.log.increment_log_start_offset(2)
+        harmed.flip(damaged_offset, within=30)
+        await settle(brokers)
+        caplog.clear()
+        index = next(inode for inode in harmed.files(".timeindex") if inode.content)
+        index.rot[1] = 16
+        for _ in range(3):
+            await settle(brokers)
+        assert not any(inode.rot for inode in harmed.files(".timeindex"))
+        assert caplog.text.count("was corrupt and is rebuilt") == 1
+        assert committed(harmed.log) == committed(intact.log)
+
+    run(scene)
+
+
 def test_the_gap_index_of_a_segment_with_only_a_hole_is_made_again():
     async def scene():
         brokers = harmed, intact = replicas_on([Medium(0)] * 2, "compact,delete")
