@@ -175,7 +175,7 @@ compose: $(VENV)/development
 chart: $(VENV)/development $(HELM)/ready
 	$(WITH_HELM) $(BIN)/pytest tests/helm/test_chart.py
 
-## run the chart on a rootless kubelet, with failures (root on Debian, micromamba); PICK=secured
+## run the chart on a rootless kubelet, with failures (root on Debian, micromamba); PICK=secured IMAGE_PYTHON=python3
 helm: $(VENV)/development $(KUBERNETES)/ready
 	IMAGE_PYTHON=$$(command -v $(or $(IMAGE_PYTHON),$(BIN)/python)) && \
 		$(WITH_KUBERNETES) tests/helm/build-images.sh $(KUBERNETES)/images.tar "$$IMAGE_PYTHON"

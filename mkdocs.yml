@@ -70,7 +70,6 @@ nav:
       - docs/corrupt-logs.md
       - docs/lost-disks.md
       - docs/deleted-records.md
-      - docs/undo.md
   - Reference:
       - docs/cli.md
       - docs/settings.md

@@ -84,13 +84,7 @@ _NEEDS_UNIX = {
     *("backup", "restore", "store", "mirror", "salvage", "serve", "config", "completion", "rest-proxy"),
 }
 #: Command -> what of it has the grade "preview" in the README.
-_PREVIEW = {"salvage": "this command", "run": "--chaos"}
-
-
-def _mark_preview(command: click.Command, part: str) -> None:
-    command.epilog = f"Preview: {part} is less proven than the replicated log."
-    for each in command.commands.values() if isinstance(command, click.Group) else ():
-        _mark_preview(each, part)
+_PREVIEW = {"run": "--chaos"}
 
 
 def load_command(name: str) -> click.Command:
@@ -99,7 +93,7 @@ def load_command(name: str) -> click.Command:
     command = getattr(module, name.replace("-", "_"))
     assert isinstance(command, click.Command), f"{name} is a command"
     if name in _PREVIEW:
-        _mark_preview(command, _PREVIEW[name])
+        command.epilog = f"Preview: {_PREVIEW[name]} is less proven than the replicated log."
     return command
 
 

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: blumfeld
-description: A replicated event log that speaks the Kafka protocol. This chart is a preview.
+description: A replicated event log that speaks the Kafka protocol.
 type: application
 version: 0.13.0
 appVersion: 0.13.0

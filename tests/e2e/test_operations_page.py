@@ -10,7 +10,7 @@ from tests.e2e.shown_output import assert_shown
 from tests.e2e.test_testing_page import run
 
 DOCS = Path(__file__).parents[2] / "docs"
-NAMES = ("operations", "no-leader", "disk-problems", "corrupt-logs", "lost-disks", "backup", "deleted-records", "undo")
+NAMES = ("operations", "no-leader", "disk-problems", "corrupt-logs", "lost-disks", "backup", "deleted-records")
 PAGES = "".join((DOCS / f"{name}.md").read_text() for name in NAMES)
 
 
@@ -37,7 +37,7 @@ def run_section(directory, heading):
         ("Automatic balancing", "broker 4 has been out of service for 5 s"),
         ("Rehearse an unclean election", "all from offset 2 on: broker 4 is down"),
         ("Rehearse an unclean election", "one\ntwo\nthree\n"),
-        ("An example", "one\ntwo\n"),
+        ("Undoing a deletion", "one\ntwo\n"),
         ("A full disk", "clicks/0 now has the log start offset 0"),
         ("Rehearse a corrupt log", "one\nthree\n"),
         ("A backup and its restore", "order 1\norder 2\n"),
