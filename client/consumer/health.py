@@ -14,7 +14,7 @@ from client.consumer.fetcher import Fetcher, FetchStatus
 from client.consumer.open_records import OpenRecords
 from client.consumer.progress import Progress
 from client.consumer.ready_records import ReadyRecords
-from client.errors import disconnected
+from client.errors import disconnected, timed_out
 from client.network.missing_topics import MissingTopics
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
@@ -58,6 +58,16 @@ def closed_health(run_trouble: KafkaError | None) -> ConsumerHealth:
     return ConsumerHealth(trouble=trouble, membership="none", fetch_age_ms=None, commit_age_ms=None, partitions={})
 
 
+@dataclass(slots=True)
+class PollActivity:
+    """A membership's timer misses a manual assignment, the time before the first poll, and a listener that hangs."""
+
+    #: When a poll has last looked for records, or when the consumer got something to read.
+    last_ms: int = 0
+    #: The polls that are waiting for records.
+    waiting_count: int = 0
+
+
 @dataclass(frozen=True, slots=True)
 class HealthReporter:
     clock: Clock
@@ -68,6 +78,7 @@ class HealthReporter:
     commits: Commits
     open_records: OpenRecords
     missing_topics: MissingTopics
+    polls: PollActivity
 
     def report(self, run_trouble: KafkaError | None) -> ConsumerHealth:
         statuses, next_offsets = self.fetcher.statuses(), self.ready.next_offsets()
@@ -117,6 +128,10 @@ class HealthReporter:
         for partition, health in partitions.items():
             if health.oldest_open_offset is not None:
                 yield self.open_records.trouble(partition, health.oldest_open_offset)
+        interval_ms, has_input = self.config.max_poll_interval_ms, session is not None or bool(statuses)
+        if has_input and not self.polls.waiting_count and now_ms - self.polls.last_ms > interval_ms:
+            reason = f"no poll has looked for records for max.poll.interval.ms ({interval_ms} ms)"
+            yield timed_out("", reason, "look for a run() or a loop that has ended, and for work that hangs")
 
 
 def _age_ms(time_ms: int | None, now_ms: int) -> int | None:

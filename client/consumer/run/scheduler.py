@@ -84,6 +84,10 @@ class Scheduler:
                 return False
         return True
 
+    def has_jobs(self, partition: TopicPartition) -> bool:
+        """Any thread may call it."""
+        return partition in self._partition_bytes
+
     def add(self, records: Iterable[ConsumerRecord]) -> None:
         """Queue records, which are not deserialized."""
         for partition, run in () if self.is_stopped else groupby(records, itemgetter(0, 1)):

@@ -117,6 +117,9 @@ class Worker:
     def room(self, partition: TopicPartition) -> int:
         return sys.maxsize if self._scheduler.has_room(partition) else 0
 
+    def holds_records(self, partition: TopicPartition) -> bool:
+        return self._scheduler.has_jobs(partition)
+
     def on_revoked(self, partitions: Collection[TopicPartition]) -> None:
         self._scheduler.revoke(partitions)
         self._loop.call_soon(self._on_jobs_dropped)

@@ -7,7 +7,7 @@ from contextlib import suppress
 
 import pytest
 
-from client import ConfigError, Consumer, DeserializationError, ErrorCode, KafkaError
+from client import ConfigError, Consumer, DeserializationError, ErrorCode, KafkaError, RebalanceListener
 from cluster.records.record import NewRecord, build_batch
 from cluster.wire.messages import produce
 from cluster.wire.messages.groups import HEARTBEAT
@@ -412,5 +412,69 @@ def test_a_closed_consumer_is_not_healthy(has_failed, text):
             async with assigned(fake) as consumer:
                 await consumer.run(handle, retries=0)
         assert text in str(consumer.trouble)
+
+    run(scenario)
+
+
+@pytest.mark.parametrize("cause", ["cancelled", "never started", "listener"])
+def test_a_consumer_that_nothing_polls_is_not_healthy(cause):
+    class Hanging(RebalanceListener):
+        async def on_partitions_assigned(self, _partitions):
+            await release.wait()
+
+    release = asyncio.Event()
+
+    async def scenario(fake):
+        async with Consumer(settings(fake) | {"max.poll.interval.ms": 100}) as consumer:
+            if cause == "cancelled":
+                consumer.assign([A])
+            else:
+                consumer.subscribe("orders", Hanging())
+            task = asyncio.create_task(consumer.run(None if cause == "never started" else ignore))
+            try:
+                if cause == "cancelled":
+                    await until(lambda: consumer.health().fetch_age_ms is not None)
+                    task.cancel()
+                await asyncio.wait_for(until(lambda: "max.poll.interval.ms" in str(consumer.trouble)), 5)
+            finally:
+                release.set()
+                consumer.stop()
+                await asyncio.gather(task, return_exceptions=True)
+
+    run(scenario)
+
+
+def test_a_waiting_poll_and_a_consumer_with_nothing_to_read_are_healthy():
+    async def scenario(fake):
+        async with Consumer(settings(fake) | {"max.poll.interval.ms": 100}) as consumer:
+            await asyncio.sleep(0.11)
+            assert consumer.trouble is None
+            consumer.assign([A])
+            assert consumer.trouble is None
+            consumer.pause(A)
+            task = asyncio.create_task(consumer.poll(5000))
+            await asyncio.sleep(0.2)
+            assert consumer.trouble is None
+            consumer.stop()
+            await task
+
+    run(scenario)
+
+
+@pytest.mark.long
+def test_a_record_that_the_poll_of_a_subclass_leaves_out_is_reported():
+    class Filtering(Consumer):
+        async def poll(self, timeout_ms=0):
+            return [record for record in await super().poll(timeout_ms) if record.offset != 1]
+
+    async def scenario(fake):
+        async with Filtering(settings(fake) | {"max.poll.interval.ms": 100}) as consumer:
+            consumer.assign([A])
+            task = asyncio.create_task(consumer.run(ignore))
+            try:
+                await asyncio.wait_for(until(lambda: "offset 1 of orders/0 is not ack" in str(consumer.trouble)), 5)
+            finally:
+                consumer.stop()
+                await task
 
     run(scenario)
