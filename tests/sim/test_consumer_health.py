@@ -5,6 +5,7 @@ import asyncio
 import pytest
 
 from client import Consumer, ErrorCode, Producer
+from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.sim.applications.site import GROUP, Site
 
 
@@ -108,3 +109,25 @@ def test_a_missing_topic_and_a_partition_without_a_leader_are_trouble():
             assert consumer.trouble.code is ErrorCode.LEADER_NOT_AVAILABLE
 
     Site(1).run(application)
+
+
+@known_fault
+def test_a_coordinator_that_goes_silent_during_a_join_is_trouble():
+    troubles = []
+
+    async def application(site):
+        site.start_cluster(1)
+        await site.create("in", 2)
+        async with member(site, max_poll_interval_ms=120_000) as slow, member(site) as consumer:
+            slow.subscribe("in")
+            while not slow.assignment:
+                await slow.poll(100)
+            consumer.subscribe("in")
+            await consumer.poll(2000)
+            site.world.network.cut("application", site.world.machines[1].name)
+            await consumer.poll(20_000)
+            troubles.append(consumer.trouble)
+            site.world.network.heal("application", site.world.machines[1].name)
+
+    Site(1).run(application)
+    assert troubles != [None], KNOWN_FAULT

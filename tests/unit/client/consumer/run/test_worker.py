@@ -11,6 +11,7 @@ from client import ConfigError, Consumer, DeserializationError, ErrorCode, Kafka
 from cluster.records.record import NewRecord, build_batch
 from cluster.wire.messages import produce
 from cluster.wire.messages.groups import HEARTBEAT
+from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.unit.client.consumer.test_group_consumer import A, B, run, settings
 from tests.unit.client.consumer.test_last_records import committed
 from tools.replay.dead_letters import dead_letter_of
@@ -478,3 +479,27 @@ def test_a_record_that_the_poll_of_a_subclass_leaves_out_is_reported():
                 await task
 
     run(scenario)
+
+
+@known_fault
+def test_close_keeps_its_timeout_while_a_listener_hangs():
+    class Hanging(RebalanceListener):
+        async def on_partitions_assigned(self, _partitions):
+            entered.set()
+            await release.wait()
+
+    entered, release, closed_in_time = asyncio.Event(), asyncio.Event(), []
+
+    async def scenario(fake):
+        consumer = Consumer(settings(fake))
+        consumer.subscribe("orders", Hanging())
+        polling = asyncio.create_task(consumer.poll(10_000))
+        await entered.wait()
+        closing = asyncio.create_task(consumer.close(timeout_ms=10))
+        await asyncio.wait([closing], timeout=1)
+        closed_in_time.append(closing.done())
+        release.set()
+        await asyncio.gather(polling, closing, return_exceptions=True)
+
+    run(scenario)
+    assert closed_in_time == [True], KNOWN_FAULT
