@@ -7,6 +7,7 @@ import sys
 
 from testkit.local.free_ports import free_ports
 from tests.e2e.harness import blumfeld, running_cluster
+from tests.e2e.shown_output import assert_shown
 from tests.e2e.test_first_pages import ROOT, run_page
 from tests.e2e.test_testing_page import run
 
@@ -21,6 +22,7 @@ def test_the_tutorial_keeps_four_records_and_loses_one(tmp_path):
     records = re.findall(r"^\d (\w+)$", output, re.MULTILINE)
     assert records == ["one", "two", "three", "one", "two", "three", "four", "safe"]
     page = (ROOT / "docs" / "tutorial.md").read_text()
+    assert_shown(page, output)
     for line in re.findall(r"^.* acknowledged by .*$", page, re.MULTILINE):
         assert line in output
 
@@ -29,6 +31,16 @@ def test_the_service_passes_its_own_tests():
     """A newcomer has no pytest-xdist, which the repository's own settings need."""
     command = (sys.executable, "-B", "-m", "pytest", "-p", "no:cacheprovider", "-p", "no:xdist")
     assert "2 passed" in run(EXAMPLES / "service", *command)
+
+
+def test_the_exactly_once_example_prints_what_its_page_shows(tmp_path):
+    section = (EXAMPLES / "README.md").read_text().partition("\n## Exactly once\n")[2].partition("\n## ")[0]
+    (commands,) = re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
+    with running_cluster(tmp_path) as cluster:
+        for topic in ("orders", "bills"):
+            cluster.create_topic(topic)
+        output = run(EXAMPLES / "exactly_once", "sh", "-ec", commands, KAFKA_BOOTSTRAP_SERVERS=cluster.bootstrap)
+    assert_shown(section, output)
 
 
 def test_each_order_is_billed_once_although_the_program_is_killed(tmp_path):

@@ -101,7 +101,7 @@ class Role:
     async def stop(self):
         pass
 
-sys.exit(roles._run("broker", node_config(BrokerProperties.of({})), lambda _: Role()))
+sys.exit(roles._run("broker", node_config(BrokerProperties.of({})), lambda *_: Role()))
 """
 
 
