@@ -187,7 +187,7 @@ class KafkaPython(Client):
             while missing:
                 message = next(consumer)
                 missing -= 1
-                fetched.append(_fetched(message))
+                fetched.append(_fetched_by_attributes(message))
             return fetched
         finally:
             consumer.close()
@@ -255,7 +255,7 @@ class Aiokafka(Client):
             while missing:
                 message = await asyncio.wait_for(consumer.getone(), TIMEOUT_S)
                 missing -= 1
-                fetched.append(_fetched(message))
+                fetched.append(_fetched_by_attributes(message))
             return fetched
         finally:
             await consumer.stop()
@@ -264,7 +264,7 @@ class Aiokafka(Client):
         return {"bootstrap_servers": bootstrap.split(","), **logins.aiokafka(self.login)}
 
 
-def _fetched(message: Any) -> Fetched:
+def _fetched_by_attributes(message: Any) -> Fetched:
     """Convert a record of kafka-python or aiokafka."""
     return Fetched(
         topic=message.topic,
