@@ -455,7 +455,7 @@ def test_up_in_a_directory_with_another_cluster_is_refused(cluster: Cluster, tmp
     refused(blumfeld("up", "--dir", directory, "--detach", check=False), "is already running; stop the cluster")
     other, port = tmp_path / "other", str(cluster.local.nodes[0].port)
     refused(blumfeld("up", "--dir", str(other), "--port", port, "--detach", check=False), "another port (--port")
-    assert not list(other.iterdir())
+    assert not other.exists()
     refused(blumfeld("down", "--dir", str(tmp_path), check=False), "holds no cluster")
     refused(blumfeld("node", "start", "7", "--dir", directory, check=False), "there is no node 7")
     refused(blumfeld("node", "start", "1", "--dir", directory, check=False), "node 1 is already running")

@@ -141,18 +141,20 @@ async def seek(session: Session, arguments: Arguments) -> dict[str, Any]:
         for error in results.values():
             if error is not None:
                 raise error
-    moves = [
-        _move(key.partition, committed[key].offset if key in committed else None, offset, starts[key], ends[key])
-        for key, offset in sorted(offsets.items())
-    ]
-    return {"moves": moves, "to_ms": position.timestamp_ms if isinstance(position, Since) else None}
+    old = {key: committed[key].offset if key in committed else None for key in offsets}
+    distances = [_distance(old[key], offset, starts[key], ends[key]) for key, offset in offsets.items()]
+    return {
+        "moves": [{"partition": key.partition, "from": old[key], "to": at} for key, at in sorted(offsets.items())],
+        "to_ms": position.timestamp_ms if isinstance(position, Since) else None,
+        "skipped": sum(each for each in distances if each > 0),
+        "repeated": -sum(each for each in distances if each < 0),
+    }
 
 
-def _move(partition: int, old: int | None, new: int, start: int, end: int) -> dict[str, int | None]:
+def _distance(old: int | None, new: int, start: int, end: int) -> int:
     """Count only the offsets that the log holds. A group without an offset has read none of them."""
     before, after = (min(max(offset, start), end) for offset in (old or 0, new))
-    counts = {"skipped": max(0, after - before), "repeated": max(0, before - after)}
-    return {"partition": partition, "from": old, "to": new, **counts}
+    return after - before
 
 
 def _within_logs(previewed: Offsets, starts: Offsets, ends: Offsets) -> dict[TopicPartition, int]:

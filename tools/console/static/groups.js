@@ -153,9 +153,8 @@ function deliveryCard(config) {
 }
 
 /** The counts are upper bounds, because compaction and transactions leave offsets without a record. */
-function describeMoves(moves) {
-  const effects = Object.entries({ skips: "skipped", repeats: "repeated" })
-    .map(([verb, key]) => [verb, moves.reduce((total, move) => total + move[key], 0)])
+function describeMoves(skipped, repeated) {
+  const effects = Object.entries({ skips: skipped, repeats: repeated })
     .filter(([, total]) => total > 0)
     .map(([verb, total]) => `${verb} up to ${format.count(total, "record")}`);
   return `The group ${effects.join(", and ") || "skips and repeats no records"}.`;
@@ -305,10 +304,10 @@ export function groupPage({ show, guard, signal }, name) {
     ];
     dialog(`Move the offsets of ${name}`, "Preview", fields, async (values) => {
       const body = { ...values, name, to: format.withZone(values.to) };
-      const { moves, to_ms: toMs } = await post("group/seek", { ...body, dry_run: true });
+      const { moves, skipped, repeated, to_ms: toMs } = await post("group/seek", { ...body, dry_run: true });
       const preview = [
         toMs != null && h("p", `To the first record from ${format.moment(toMs)} on:`),
-        h("p", describeMoves(moves)),
+        h("p", describeMoves(skipped, repeated)),
         table(
           ["Partition", "#From", "#To"],
           moves.map((move) => [move.partition, move.partition, format.number(move.from), format.number(move.to)]),
