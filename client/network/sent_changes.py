@@ -25,8 +25,8 @@ _INCONCLUSIVE: Final = frozenset(
         ErrorCode.KAFKA_STORAGE_ERROR,
     }
 )
-_NOTE: Final = "this call may have succeeded, as a response was lost or inconclusive"
-_ADVICE: Final = "check whether it has taken effect before you repeat or change it"
+SUCCESS_NOTE: Final = "this call may have succeeded, as a response was lost or inconclusive"
+CHECK_ADVICE: Final = "check whether it has taken effect before you repeat or change it"
 
 
 class SentChanges:
@@ -56,10 +56,10 @@ class SentChanges:
         result: Any = outcome
         if self.may_have_succeeded and isinstance(result, dict):
             result = {key: self.explain(each) for key, each in result.items()}
-        elif self.may_have_succeeded and isinstance(result, ClientError) and _NOTE not in result.message:
-            result = result.with_message(f"{result.message}; {_NOTE}")
+        elif self.may_have_succeeded and isinstance(result, ClientError) and SUCCESS_NOTE not in result.message:
+            result = result.with_message(f"{result.message}; {SUCCESS_NOTE}")
             # The usual advice assumes that nothing has changed, and following it may do harm.
-            result.advice = f"{_ADVICE}; {result.advice}" if result.code in _INCONCLUSIVE else _ADVICE
+            result.advice = f"{CHECK_ADVICE}; {result.advice}" if result.code in _INCONCLUSIVE else CHECK_ADVICE
         return cast("T", result)
 
 

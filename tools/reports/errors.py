@@ -5,6 +5,7 @@ from pathlib import Path
 from typing import Final
 
 from client.errors import BROKER_UNREACHABLE_ADVICE, CLUSTER_UNREACHABLE_ADVICE, AuthenticationError, ClientError
+from client.network.sent_changes import CHECK_ADVICE, SUCCESS_NOTE
 from cluster.diagnostics.outage import NO_MAJORITY
 from cluster.diagnostics.printable import one_line
 from cluster.errors import ErrorCode, KafkaError
@@ -69,6 +70,7 @@ def kind_of(error: KafkaError) -> ErrorKind:
 def describe_error(error: KafkaError, local_directory: Path | None) -> str:
     """Return the one-line message for `error`. `local_directory` is that of the cluster, if it is a local one."""
     subject, advice = (error.subject, error.advice) if isinstance(error, ClientError) else ("", "")
+    advice = advice.removeprefix(f"{CHECK_ADVICE}; ")
     if error.code is ErrorCode.NETWORK_EXCEPTION and advice not in _GENERIC_ADVICE:
         # The library has diagnosed a specific cause, so keep its advice.
         return one_line(str(error))
@@ -81,7 +83,7 @@ def describe_error(error: KafkaError, local_directory: Path | None) -> str:
         next_step = _NO_MAJORITY_ADVICE
     if (is_timeout or error.code is ErrorCode.NETWORK_EXCEPTION) and local_directory is not None:
         next_step = restart_advice(local_directory) or next_step
-    if is_timeout:
+    if is_timeout and SUCCESS_NOTE not in error.message:
         next_step = f"{next_step}; a requested change may have taken effect"
     if next_step is None:
         return one_line(str(error))

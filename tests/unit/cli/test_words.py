@@ -8,8 +8,9 @@ from cli.failures import exit_code_of, format_error
 from cli.output import count, table
 from cli.records.record_format import FormatError, compile_format
 from cli.topic.view import format_state
-from client.errors import disconnected, failure
+from client.errors import BROKER_UNREACHABLE_ADVICE, ClientError, disconnected, failure
 from client.network.metadata import PartitionMetadata
+from client.network.sent_changes import SentChanges
 from cluster.diagnostics.outage import describe_outage
 from cluster.errors import ErrorCode
 from cluster.ids import Endpoint
@@ -185,6 +186,26 @@ def test_a_timeout_in_a_stopped_local_cluster_advises_a_start_and_leaves_the_out
     (tmp_path / "cluster.json").write_text('{"nodes": [{"id": 1}]}')
     message = describe_error(failure(ErrorCode.REQUEST_TIMED_OUT, "orders", "no controller responded"), tmp_path)
     assert message.endswith(f"blumfeld up --dir {tmp_path} --detach; a requested change may have taken effect")
+
+
+def after_a_lost_response(error: ClientError) -> ClientError:
+    changes = SentChanges()
+    changes.may_have_succeeded = True
+    return changes.explain(error)
+
+
+def test_a_timeout_says_only_once_that_the_change_may_have_succeeded() -> None:
+    message = format_error(after_a_lost_response(failure(ErrorCode.REQUEST_TIMED_OUT, "orders", "no response")))
+    assert message.count("may have") == 1
+
+
+@pytest.mark.parametrize("is_local", [False, True])
+def test_a_connection_that_is_lost_during_a_change_gets_the_usual_next_step(tmp_path: Path, is_local: bool) -> None:
+    (tmp_path / "cluster.json").write_text('{"nodes": [{"id": 1}]}')
+    directory, error = tmp_path if is_local else None, disconnected("broker h:1", "reset", BROKER_UNREACHABLE_ADVICE)
+    cause, _, next_step = describe_error(after_a_lost_response(error), directory).partition(" -> ")
+    assert "may have succeeded" in cause
+    assert next_step == describe_error(error, directory).partition(" -> ")[2]
 
 
 def test_the_summary_mentions_a_disk_loss_that_the_controllers_do_not_survive():
