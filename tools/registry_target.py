@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 URL_VARIABLE: Final = "SCHEMA_REGISTRY_URL"
 #: `user:password`.
 LOGIN_VARIABLE: Final = "SCHEMA_REGISTRY_BASIC_AUTH_USER_INFO"
-#: A PEM file with the CA of the registry in `URL_VARIABLE`.
+#: Under `blumfeld run --secure`, a PEM file with the CA of the registry in `URL_VARIABLE`.
 AUTHORITY_VARIABLE: Final = "SCHEMA_REGISTRY_SSL_CA_LOCATION"
 
 

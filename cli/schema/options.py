@@ -1,13 +1,13 @@
 """The options with which a command finds its schema registry."""
 
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, TypeVar
 
 import click
 
-from tools.local_cluster import DIRECTORY_VARIABLE, IS_DEFAULT_KEY, LOCAL_DIRECTORY_KEY
+from tools.local_cluster import CLIENT_FILE_VARIABLE, DIRECTORY_VARIABLE, IS_DEFAULT_KEY, LOCAL_DIRECTORY_KEY
 from tools.registry_target import AUTHORITY_VARIABLE, URL_VARIABLE, RegistryTarget
 from tools.target import Target
 
@@ -21,10 +21,11 @@ def registry_options(command: F) -> F:
         context = click.get_current_context()
         directory = context.meta.get(LOCAL_DIRECTORY_KEY)
         from_environment = None if registry_url or context.params.get("directory") else os.environ.get(URL_VARIABLE)
-        if from_environment and registry_ca is None and (authority := os.environ.get(AUTHORITY_VARIABLE)):
+        of_secured_run: Mapping[str, str] = os.environ if CLIENT_FILE_VARIABLE in os.environ else {}
+        if from_environment and registry_ca is None and (authority := of_secured_run.get(AUTHORITY_VARIABLE)):
             registry_ca = Path(authority)
         # Under `blumfeld run --secure`, --dir selects the administrator instead of the user in the environment.
-        is_of_run = str(context.params.get("directory")) == os.environ.get(DIRECTORY_VARIABLE)
+        is_of_run = str(context.params.get("directory")) == of_secured_run.get(DIRECTORY_VARIABLE)
         registry = RegistryTarget(
             target=target,
             directory=directory and directory.absolute(),
