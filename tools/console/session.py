@@ -128,7 +128,7 @@ class Session:
         task = asyncio.ensure_future(reading)
         try:
             while not (await asyncio.wait([task], timeout=_OUTAGE_WAIT_S))[0]:
-                snapshot = self.monitor.snapshot
+                snapshot = self.monitor.snapshot if self._is_current.is_set() else None
                 if self.monitor.error is None and snapshot is not None and snapshot.health.has_no_controller:
                     raise Stalled(f"this page cannot be loaded: {snapshot.health.problems()[0]}")
             return task.result()
