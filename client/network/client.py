@@ -329,13 +329,16 @@ class Cluster:
         """Return (connection to the leader, leader epoch). Raises ClientError, also when the topic or leader is
         unknown.
         """
+        leader_id, leader_epoch = await self.find_leader(partition, deadline)
+        return await self.connection(leader_id), leader_epoch
+
+    async def find_leader(self, partition: TopicPartition, deadline: Deadline) -> tuple[int, int]:
+        """Return (leader id, leader epoch), fetching the metadata if needed. Raises ClientError."""
         topic = await self.topic(partition.topic, deadline)
         if partition.partition not in topic.partitions:
             self._stale = True
             topic = await self.topic(partition.topic, deadline)
-        return await self.connection(self.leader_of(topic, partition.partition)), (
-            topic.partitions[partition.partition].leader_epoch
-        )
+        return self.leader_of(topic, partition.partition), topic.partitions[partition.partition].leader_epoch
 
     def leader_of(self, topic: TopicMetadata, number: int) -> int:
         """Return the id of a partition's leader. If there is none, mark the metadata stale and raise ClientError."""

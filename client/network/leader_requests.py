@@ -52,7 +52,7 @@ async def ask_leaders(
         by_leader: dict[int, dict[str, dict[int, int]]] = {}
         for partition in sorted(retriable_errors() or partitions):
             try:
-                leader_id, epoch = await _find_leader(cluster, partition, deadline)
+                leader_id, epoch = await cluster.find_leader(partition, deadline)
             except KafkaError as error:
                 keep(partition, error)
             else:
@@ -69,12 +69,3 @@ async def ask_leaders(
         for partition in partitions:
             results.setdefault(partition, error)
     return changes.explain({partition: results[partition] for partition in sorted(partitions)})
-
-
-async def _find_leader(cluster: Cluster, partition: TopicPartition, deadline: Deadline) -> tuple[int, int]:
-    """Return the leader's id and epoch. Raises ClientError."""
-    topic = await cluster.topic(partition.topic, deadline)
-    if partition.partition not in topic.partitions:
-        await cluster.refresh(deadline)
-        topic = await cluster.topic(partition.topic, deadline)
-    return cluster.leader_of(topic, partition.partition), topic.partitions[partition.partition].leader_epoch
