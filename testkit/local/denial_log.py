@@ -1,6 +1,6 @@
 """Records what the brokers of a secured test cluster refuse: requests, authentications and TLS handshakes.
 
-    DIR/denials/HASH.json    one file for each distinct denial. Without this directory, nothing is recorded
+    DIR/.blumfeld-denials/HASH.json    one file for each distinct denial. Without this directory, nothing is recorded
 
 Unlike a broker's log and its recent denials, these files have no rate limit, and outlast a killed node.
 """
@@ -25,7 +25,8 @@ if TYPE_CHECKING:
 AUTHENTICATION: Final = "authentication"
 TLS: Final = "tls"
 
-_DIRECTORY: Final = "denials"
+#: No directory of the user may have this name, because `up --dir` accepts a directory with other files.
+_DIRECTORY: Final = ".blumfeld-denials"
 _FILES_MAX: Final = 1000
 _PACKAGE_PREFIX: Final = __name__.removesuffix("testkit.local.denial_log")
 #: These loggers repeat every event at the level DEBUG, without their rate limits.
