@@ -7,9 +7,10 @@ import pytest
 
 from blumfeld import Admin
 from node.registry import routes
-from tests.compare_release import facts, work
+from tests.compare_release import facts, failures, work
 from tests.compare_release.facts import Observation, differences
 from tests.e2e.test_copies import commands
+from tests.guarantees import rows
 
 
 def lines_of(kind):
@@ -64,3 +65,10 @@ def test_facts_keep_what_a_program_relies_on_and_drop_what_varies():
     line = "2027-01-04 10:00:00,000 WARNING broker-{0} broker.log: orders-{0} in /data/{0} waits for brokers {1}"
     kinds = facts.warning_kinds([line.format(1, "2, 3"), line.format(2, "1")])
     assert kinds == {"warning: N in N waits for brokers N"}
+
+
+def test_the_warning_of_a_lost_majority_is_compared_unless_the_node_stops_when_it_is_due():
+    line = "10:00:00,000 WARNING controller-1 controller.raft.quorum: {}"
+    lines = [line.format("no majority of the controllers for 3 s"), line.format("fencing broker 2")]
+    assert failures.compared_warnings(rows.two_nodes_lose_power, lines) == {"warning: fencing broker N"}
+    assert len(failures.compared_warnings(rows.one_node_is_cut_off, lines)) == 2
