@@ -21,6 +21,7 @@ PACKAGES := blumfeld broker cli client cluster controller node testkit tools
 SOURCES := $(shell find $(PACKAGES) -name '*.py' -o -name '*.[ch]' -o -path '*/static/*')
 # Benchmarks measure what users install.
 MEASURED := $(if $(COMPILED),$(COMPILED_BUILD),$(DEFAULT_BUILD))
+OLD_BUILD := $(MEASURED)-$(if $(OLD),$(shell git rev-parse --short --verify --quiet '$(OLD)^{commit}'))
 MEASURE  := BENCH_COMMAND=$(abspath $(MEASURED))/bin/blumfeld $(BIN)/python
 WITH_HELM := PATH="$$PATH:$(abspath $(HELM))/bin"
 WITH_KUBERNETES := PATH="$(subst $() ,:,$(abspath $(BIN) $(addprefix $(KUBERNETES)/,bin debian/usr/bin debian/usr/sbin))):$$PATH"
@@ -221,11 +222,11 @@ entered: $(VENV)/development
 ### Benchmarks
 .PHONY: bench bench-counts bench-smoke bench-tiered profile
 
-## compare with Apache Kafka; QUICK=1, PICK=app,latency ROUNDS=n DURATION=s WARM_UP=s ONLY=blumfeld ADD=1 COMPILED=1 PAGE=1
-bench: $(VENV)/development $(if $(PAGE),,$(MEASURED)/ready)
+## compare with Apache Kafka; QUICK=1, PICK=app,latency ROUNDS=n DURATION=s WARM_UP=s ONLY=blumfeld OLD=commit ADD=1 COMPILED=1 PAGE=1
+bench: $(VENV)/development $(if $(PAGE),,$(MEASURED)/ready $(if $(OLD),$(OLD_BUILD)/ready))
 	@$(MEASURE) bench/compare.py $(if $(QUICK),--quick) $(if $(PICK),--pick $(PICK)) $(if $(ROUNDS),--rounds $(ROUNDS)) \
 		$(if $(DURATION),--duration $(DURATION)) $(if $(WARM_UP),--warm-up $(WARM_UP)) \
-		$(if $(ONLY),--only $(ONLY)) $(if $(ADD),--add) $(if $(PAGE),--page)
+		$(if $(OLD),--beside $(abspath $(OLD_BUILD))/bin/blumfeld) $(if $(ONLY),--only $(ONLY)) $(if $(ADD),--add) $(if $(PAGE),--page)
 
 ## system calls for each operation, beside nodes without logic (needs perf and root); PICK=whole COMPILED=1
 bench-counts: $(VENV)/development $(MEASURED)/ready
@@ -336,6 +337,15 @@ $(DEFAULT_BUILD)/ready: pyproject.toml setup.py $(SOURCES)
 	@$(PYTHON) -m venv $(DEFAULT_BUILD)
 	@echo "installing into $(DEFAULT_BUILD) ..."
 	@BLUMFELD_COMPILE= $(DEFAULT_BUILD)/bin/pip install --quiet --disable-pip-version-check .
+	@touch $@
+
+$(OLD_BUILD)/ready:
+	@git cat-file -e '$(OLD)^{commit}'
+	@rm -rf $(@D)
+	@$(PYTHON) -m venv $(@D)
+	@echo "installing $(OLD) into $(@D) ..."
+	@git archive --output $(@D)/source.tar.gz $(OLD)
+	@BLUMFELD_COMPILE=$(if $(COMPILED),1) $(@D)/bin/pip install --quiet --disable-pip-version-check $(@D)/source.tar.gz
 	@touch $@
 
 # The tests check the C that mypyc writes. Optimizing that C takes most of the time of a build.

@@ -81,7 +81,8 @@ class Blumfeld:
     authority = None
     formatting_s = 0.0
 
-    def __init__(self, local: LocalCluster) -> None:
+    def __init__(self, local: LocalCluster, command: Sequence[str]) -> None:
+        self._command = command
         self.bootstrap = local.bootstrap
         self.folder = Path(local.folder)
 
@@ -90,7 +91,7 @@ class Blumfeld:
         return {node["id"]: node["pid"] for node in nodes}
 
     def start_again(self, node: int) -> None:
-        command = [*BLUMFELD, "node", "start", str(node), "--dir", str(self.folder)]
+        command = [*self._command, "node", "start", str(node), "--dir", str(self.folder)]
         subprocess.run(command, check=True, stdout=subprocess.DEVNULL, timeout=_START_S)
 
 
@@ -178,12 +179,22 @@ class Servers(ABC):
 
 class BlumfeldServers(Servers):
     name = Blumfeld.name
+    blumfeld: Sequence[str] = BLUMFELD
 
     def _format(self) -> None:
         """A node formats its storage at its first start."""
 
     def _command(self) -> tuple[str, ...]:
-        return (*BLUMFELD, "serve")
+        return (*self.blumfeld, "serve")
+
+
+def servers_of(command: Sequence[str]) -> type[Servers]:
+    """Return the servers of another installed release."""
+
+    class OtherRelease(BlumfeldServers):
+        blumfeld = command
+
+    return OtherRelease
 
 
 class Kafka(Servers):
@@ -259,9 +270,9 @@ def _wait_for_port(port: int, deadline: float) -> None:
 
 
 @contextmanager
-def blumfeld() -> Iterator[Cluster]:
-    with local_cluster(_free_ports()) as local:
-        yield Blumfeld(local)
+def blumfeld(command: Sequence[str] = BLUMFELD) -> Iterator[Cluster]:
+    with local_cluster(_free_ports(), command=command) as local:
+        yield Blumfeld(local, command)
 
 
 @contextmanager

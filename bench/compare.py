@@ -3,6 +3,7 @@
     make bench                                    everything, the published workloads first
     make bench PICK=main,whole                    only those
     make bench PICK=app-2,latency ROUNDS=1        the workloads with these name prefixes, one round of each
+    make bench OLD=a23feafb                       also that commit, to find regressions
     make bench ADD=1                              go on after an interrupted run
     make bench PAGE=1                             write the latest results into docs/performance.md and README.md
 
@@ -38,7 +39,7 @@ import warm_up
 from clusters import OPENERS, BlumfeldServers, Kafka, Opener
 from disturbance import STOLEN, STOLEN_MAX, least_disturbed
 from local import BLUMFELD
-from results import COMPILING, IN_MEMORY, Figures, Results
+from results import COMPILING, EARLIER, IN_MEMORY, Figures, Results
 from workloads import ORDINARY, START, WITH_TLS, Application, Workload
 
 OURS, THEIRS = OPENERS
@@ -47,7 +48,7 @@ RESULTS = FOLDER / "results.json"
 
 #: The duration of a normal run and of a quick run.
 FULL_S, QUICK_S = 2.5, 1.5
-ROUNDS, _START_ROUNDS = 5, 3
+ROUNDS = 5
 #: The default duration of a sustained workload.
 SUSTAINED_S = 60
 #: The duration of a run that warms up Apache Kafka. It is longer than a normal one, to spend less time between runs.
@@ -75,16 +76,17 @@ class Session:
         self._found = found
 
     def run(self) -> None:
-        picked = self._options.picked
+        picked, rounds = self._options.picked, self._options.rounds or 1
         if START.name in picked:
-            self._record(START.name, partial(self._new_cluster_rounds, START.name, START.run, _START_ROUNDS))
+            count = rounds if self._options.quick else max(rounds, plan.RANGE_ROUNDS)
+            self._record(START.name, partial(self._new_cluster_rounds, START.name, START.run, count))
         for tls, workloads in ((False, plan.PLAINTEXT), (True, WITH_TLS)):
             if due := [workload for workload in workloads if workload.name in picked]:
                 self._compare(due, tls=tls)
         for each in months.WORKLOADS:
             if each.name in picked:
                 run = partial(each.run, quick=self._options.quick)
-                self._record(each.name, partial(self._new_cluster_rounds, each.name, run, 1))
+                self._record(each.name, partial(self._new_cluster_rounds, each.name, run, rounds))
 
     def _compare(self, workloads: Sequence[Workload], *, tls: bool) -> None:
         """One Apache Kafka runs all workloads. Blumfeld is started for each, and so is the in-memory broker."""
@@ -95,6 +97,8 @@ class Session:
                 openers[THEIRS] = partial(nullcontext, stack.enter_context(servers(Kafka)))
             if OURS in self._options.clusters:
                 openers[OURS] = partial(servers, BlumfeldServers)
+            if EARLIER in self._options.clusters:
+                openers[EARLIER] = partial(servers, clusters.servers_of([self._options.beside]))
             for workload in workloads:
                 limit_s = self._options.warm_up * (_FIRST_WARM_UP_FACTOR if workload is workloads[0] else 1)
                 has_third = isinstance(workload, Application) and not (tls or self._options.only)
@@ -105,8 +109,9 @@ class Session:
         self, workload: str, run: Callable[[Opener], Figures], rounds: int
     ) -> dict[str, list[Figures]]:
         runs: dict[str, list[Figures]] = {name: [] for name in self._options.clusters}
-        for name in self._options.clusters * (self._options.rounds or rounds):
-            runs[name].append(_run_and_report(_title(workload, name), partial(run, OPENERS[name])))
+        openers = {**OPENERS, EARLIER: partial(clusters.blumfeld, [self._options.beside])}
+        for name in self._options.clusters * rounds:
+            runs[name].append(_run_and_report(_title(workload, name), partial(run, openers[name])))
         return runs
 
     def _rounds(self, workload: Workload, openers: dict[str, Opener], limit_s: int) -> dict[str, list[Figures]]:
@@ -182,11 +187,16 @@ def describe_run() -> tuple[str, str]:
     cores = f"{os.cpu_count()} cores ({processor[1].strip() if processor else platform.machine()})"
     memory_gb = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 2**30
     software = f"Python {platform.python_version()}, librdkafka {confluent_kafka.libversion()[0]}"
-    version, *_, build = subprocess.check_output([*BLUMFELD, "--version"], text=True).splitlines()
+    release, build = _release_and_build(BLUMFELD)
     return (
-        f"{OURS} {version.split()[-1]} and {THEIRS} {toolchain.KAFKA_VERSION}",
-        f"{time.strftime('%Y-%m-%d')}, {cores}, {memory_gb:.0f} GB, {software}, {build.partition(':')[0]}{_commit()}",
+        f"{release} and {THEIRS} {toolchain.KAFKA_VERSION}",
+        f"{time.strftime('%Y-%m-%d')}, {cores}, {memory_gb:.0f} GB, {software}, {build}{_commit()}",
     )
+
+
+def _release_and_build(command: Sequence[str]) -> tuple[str, str]:
+    version, *_, build = subprocess.check_output([*command, "--version"], text=True).splitlines()
+    return f"{OURS} {version.split()[-1]}", build.partition(":")[0]
 
 
 def _commit() -> str:
@@ -205,11 +215,14 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
     """Parse the options. `picked` holds the names of the workloads to run."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--pick", default="", help="beginnings of the workloads' names, with commas; or main")
-    parser.add_argument("--rounds", type=int, help=f"how many count ({ROUNDS}; start {_START_ROUNDS}; long ones 1)")
+    parser.add_argument(
+        "--rounds", type=int, help=f"how many count ({ROUNDS}; start at least {plan.RANGE_ROUNDS}; long ones 1)"
+    )
     parser.add_argument("--duration", type=int, default=SUSTAINED_S, help="seconds of a sustained run (%(default)s)")
     parser.add_argument("--warm-up", type=int, help=f"seconds for each warm-up after the first ({warm_up.LIMIT_S})")
     parser.add_argument("--quick", action="store_true", help="one short round, by default of the ordinary ones")
     parser.add_argument("--only", choices=("blumfeld", "kafka"), help="one of the clusters")
+    parser.add_argument("--beside", metavar="COMMAND", help="the blumfeld command of an earlier release")
     parser.add_argument("--add", action="store_true", help="keep the last results; by default, measure the rest")
     parser.add_argument("--list", action="store_true", help="name the workloads and end")
     parser.add_argument("--page", action="store_true", help="write the latest results into the docs and end")
@@ -233,11 +246,12 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
         names = names if words else [workload.name for workload in ORDINARY]
     options.picked = [name for name in plan.ORDER if name in names or name.startswith(beginnings)]
     options.clusters = [name for name in (THEIRS, OURS) if name.lower().endswith(options.only or "")]
+    options.clusters += [EARLIER] * bool(options.beside)
     return options
 
 
-def load_earlier() -> Results:
-    """Load the results of an earlier invocation. Exit if there are none."""
+def load_saved() -> Results:
+    """Load the results of the last invocation. Exit if there are none."""
     try:
         return results.load(RESULTS)
     except (OSError, ValueError) as error:
@@ -248,11 +262,15 @@ def first_results(options: argparse.Namespace) -> Results:
     """Return the results to add to. Exit if they are of other code, another machine or another day."""
     releases, setup = describe_run()
     setup += ", a quick run" * options.quick
+    earlier = _release_and_build([options.beside])[0] if options.beside else ""
     if not options.add:
-        return Results((OURS, THEIRS), about=descriptions(options.duration), releases=releases, setup=setup)
-    found = load_earlier()
+        about = descriptions(options.duration)
+        return Results((OURS, THEIRS), about=about, releases=releases, setup=setup, earlier_release=earlier)
+    found = load_saved()
     if (found.releases, found.setup) != (releases, setup):
         sys.exit(f"cannot add to the results of {found.releases}, {found.setup}: this is {releases}, {setup}")
+    if found.earlier_release != earlier:
+        sys.exit(f"cannot add to results beside {found.earlier_release or 'no earlier release'}: pass the same OLD")
     return found
 
 
@@ -267,7 +285,7 @@ def main() -> None:
             sys.exit(f"cannot write the pages: pick one of {', '.join(table.name for table in plan.TABLES)}")
         try:
             for table in tables:
-                print("wrote", *pages.update(load_earlier(), table, toolchain.ROOT))
+                print("wrote", *pages.update(load_saved(), table, toolchain.ROOT))
         except ValueError as error:
             sys.exit(f"cannot write the pages: {error}")
         return

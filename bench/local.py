@@ -8,7 +8,7 @@ import os
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -35,12 +35,12 @@ class LocalCluster:
 
 
 @contextmanager
-def local_cluster(port: int, *options: str) -> Iterator[LocalCluster]:
+def local_cluster(port: int, *options: str, command: Sequence[str] = BLUMFELD) -> Iterator[LocalCluster]:
     """Run `blumfeld up` with `options` and the first node on `port`. On exit, print any errors that the nodes
     logged.
     """
     with tempfile.TemporaryDirectory() as directory:
-        up = [*BLUMFELD, "up", "--dir", directory, "--port", str(port), "--detach", *options]
+        up = [*command, "up", "--dir", directory, "--port", str(port), "--detach", *options]
         # With a pipe, EOF signals the exit at once. Without one, Python polls only every 50 ms.
         subprocess.run(up, check=True, stdout=subprocess.PIPE, timeout=_TIMEOUT_S)
         try:
@@ -48,7 +48,7 @@ def local_cluster(port: int, *options: str) -> Iterator[LocalCluster]:
             nodes = tuple(LocalNode(node["id"], node["pid"], node["port"]) for node in content["nodes"])
             yield LocalCluster(directory, content["bootstrap_servers"], nodes)
         finally:
-            down = [*BLUMFELD, "down", "--dir", directory]
+            down = [*command, "down", "--dir", directory]
             subprocess.run(down, check=True, stdout=subprocess.DEVNULL, timeout=_TIMEOUT_S)
             for log in sorted(Path(directory).glob("node-*/node.log")):
                 if "Traceback" in (text := log.read_text(errors="replace")):

@@ -7,6 +7,9 @@ import sustained
 import whole
 from workloads import LATENCIES, ORDINARY, OTHERS, SHARE_GROUPS, START, WITH_TLS, Workload
 
+#: The fewest rounds from which a range is published.
+RANGE_ROUNDS = 9
+
 
 class Published(NamedTuple):
     """A row of docs/performance.md."""
@@ -18,6 +21,8 @@ class Published(NamedTuple):
     in_readme: bool = False
     #: False if a ratio would only measure a timeout.
     has_ratio: bool = True
+    #: True if the rounds differ so much that the median alone would mislead.
+    has_range: bool = False
 
 
 class Table(NamedTuple):
@@ -46,6 +51,7 @@ _MAIN_ROWS = (
         "s",
         in_readme=True,
         has_ratio=False,
+        has_range=True,
     ),
     Published("app-50-callers", "records_s", "50 clients that wait for each response", "records/s", in_readme=True),
     Published("app-1-caller", "records_s", "one client that waits for each response", "records/s"),

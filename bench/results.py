@@ -60,6 +60,8 @@ WARM_UP_S = "warm_up_s"
 NOISE = 1.25
 #: The name of a third cluster, which shows how fast the client alone can go.
 IN_MEMORY = "in-memory broker"
+#: The name of the cluster that runs an earlier release of Blumfeld, which would show a regression.
+EARLIER = "earlier release"
 _RATES = SECTIONS["Throughput"]
 _COUNTS = ("fenced", "leader_changes")
 
@@ -80,6 +82,8 @@ class Results:
     releases: str = ""
     #: The date, the machine and the code of the measurement.
     setup: str = ""
+    #: The name and the version of the earlier release, if one was measured.
+    earlier_release: str = ""
 
     def values(self, workload: str, cluster: str, figure: str) -> list[float]:
         """Return the figure's value from each round that has it."""
@@ -115,6 +119,7 @@ class Row:
     #: Whether the other cluster had a warm-up. Without one there is no ratio.
     is_warmed_up: bool
     in_memory: Sequence[float] = ()
+    earlier: Sequence[float] = ()
 
     @property
     def ratio(self) -> float | None:
@@ -132,13 +137,15 @@ class Row:
         return 1 / NOISE < self.advantage < NOISE
 
     @property
-    def verdict(self) -> str:
-        return "about equal" if self.is_about_equal else self.difference
+    def is_worse(self) -> bool:
+        return self.advantage < 1 and not self.is_about_equal
 
     @property
-    def difference(self) -> str:
+    def verdict(self) -> str:
+        if self.is_about_equal:
+            return "about equal"
         factor = self.advantage
-        return f"{rounded(factor)} times better" if factor > 1 else f"{rounded(1 / factor)} times worse"
+        return f"{rounded(1 / factor)} times worse" if self.is_worse else f"{rounded(factor)} times better"
 
     @property
     def cost_ratio(self) -> float | None:
@@ -148,8 +155,10 @@ class Row:
         """Return one cell for each column in `heads`."""
         ratio, cost_ratio = ("" if each is None else number(each) for each in (self.ratio, self.cost_ratio))
         costs = " / ".join(number(median(each)) if each else "-" for each in self.costs) if any(self.costs) else ""
-        ours, theirs, in_memory = (spread(self.figure, each) for each in (self.ours, self.theirs, self.in_memory))
-        return ours, theirs, ratio, costs, cost_ratio, in_memory
+        ours, theirs, *others = (
+            spread(self.figure, each) for each in (self.ours, self.theirs, self.in_memory, self.earlier)
+        )
+        return ours, theirs, ratio, costs, cost_ratio, *others
 
 
 def _ratio(ours: Sequence[float], theirs: Sequence[float]) -> float | None:
@@ -164,8 +173,8 @@ def rows(results: Results, section: str) -> Iterator[Row]:
             values = [results.values(workload, each, figure) for each in (ours, theirs)]
             if any(values):
                 is_warmed_up = bool(results.values(workload, theirs, WARM_UP_S))
-                in_memory = results.values(workload, IN_MEMORY, figure)
-                yield Row(workload, figure, values[0], values[1], (costs[0], costs[1]), is_warmed_up, in_memory)
+                others = (results.values(workload, each, figure) for each in (IN_MEMORY, EARLIER))
+                yield Row(workload, figure, values[0], values[1], (costs[0], costs[1]), is_warmed_up, *others)
 
 
 def all_rows(results: Results) -> list[Row]:
@@ -173,7 +182,7 @@ def all_rows(results: Results) -> list[Row]:
 
 
 def heads(results: Results) -> tuple[str, ...]:
-    return (*results.clusters, "ratio", "CPU us for one", "CPU ratio", IN_MEMORY)
+    return (*results.clusters, "ratio", "CPU us for one", "CPU ratio", IN_MEMORY, EARLIER)
 
 
 def table(results: Results) -> str:

@@ -9,7 +9,7 @@ from statistics import median
 
 import clusters
 import toolchain
-from clusters import BlumfeldServers
+from clusters import BlumfeldServers, Servers
 from workloads import ORDINARY, silence_after_kill_s
 
 WORKLOADS = [each for each in ORDINARY if each.name in ("app-200b", "app-2kb", "app-1-caller")]
@@ -22,13 +22,10 @@ def main() -> None:
     parser.add_argument("--beside", metavar="COMMAND", help="the blumfeld command of another release")
     options = parser.parse_args()
 
-    class OtherRelease(BlumfeldServers):
-        def _command(self) -> tuple[str, ...]:
-            return (options.beside, "serve")
-
+    variants: dict[str, tuple[type[Servers], dict[str, str]]]
     variants = {name: (BlumfeldServers, {"blumfeld.node.transport": name}) for name in ("builtin", "grpcio")}
     if options.beside:
-        variants["other release"] = (OtherRelease, {})
+        variants["other release"] = (clusters.servers_of([options.beside]), {})
     toolchain.provide(with_kafka=False, with_librdkafka=False)
     found: dict[str, dict[str, list[float]]] = defaultdict(lambda: defaultdict(list))
     for number in range(1, options.rounds + 1):

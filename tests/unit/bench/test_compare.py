@@ -51,6 +51,20 @@ def test_nothing_is_added_to_the_results_of_another_setup():
         compare.first_results(compare.parse(["--add"]))
 
 
+def test_new_clusters_of_an_earlier_release_take_turns_for_at_least_nine_rounds(monkeypatch):
+    commands = []
+    monkeypatch.setattr(compare, "_release_and_build", lambda _: ("Blumfeld 0.1", "tuned build"))
+    monkeypatch.setattr(compare, "_run_and_report", lambda _, run: run())
+    monkeypatch.setattr(compare, "OPENERS", {OURS: lambda: commands.append("new")})
+    monkeypatch.setattr(compare.clusters, "blumfeld", commands.extend)
+    monkeypatch.setattr(compare, "START", SimpleNamespace(name="start", run=lambda start: start() or {}))
+    options = compare.parse(["--pick=start", "--rounds=3", "--only=blumfeld", "--beside=old"])
+    compare.Session(options, compare.first_results(options)).run()
+    assert commands == ["new", "old"] * 9
+    with pytest.raises(SystemExit, match=r"beside Blumfeld 0\.1"):
+        compare.first_results(compare.parse(["--add"]))
+
+
 def test_a_failed_run_names_its_cluster(monkeypatch):
     def fail(cluster, seconds):
         raise RuntimeError("7 records failed")

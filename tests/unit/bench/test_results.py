@@ -1,5 +1,6 @@
 """Tests that the tables and plots of `make bench` match the measurements."""
 
+import re
 from pathlib import Path
 
 import pages
@@ -34,12 +35,12 @@ def test_a_ratio_is_that_of_the_medians() -> None:
 def test_a_cluster_without_measurements_has_empty_cells() -> None:
     found = row(measured(), "Latency")
     assert found.ratio is None
-    assert found.cells() == ("1.50", "-", "", "", "", "-")
+    assert found.cells() == ("1.50", "-", "", "", "", "-", "-")
 
 
 def test_a_row_has_medians_spreads_and_cpu_usage() -> None:
     cells = row(measured(), "Throughput").cells()
-    assert cells == ("400 (300-500)", "80.0 (60.0-100)", "5.00", "5.00 / 20.0", "0.25", "-")
+    assert cells == ("400 (300-500)", "80.0 (60.0-100)", "5.00", "5.00 / 20.0", "0.25", "-", "-")
 
 
 @pytest.mark.parametrize(
@@ -65,16 +66,24 @@ def root(tmp_path):
     return tmp_path
 
 
-def test_the_manual_gets_all_rows_rounded_and_the_readme_gets_the_worst_too(root):
+PAUSE = Published("start", "silence_s", "pause", "s", in_readme=True, has_ratio=False, has_range=True)
+
+
+def test_the_manual_gets_all_rows_and_the_readme_also_those_that_are_worse_than_the_noise(root):
     found = measured()
+    found.earlier_release = "Ours 0"
     cold = {**WARM, "compiling_share": 0.07}
     reading = {"Ours": [{"records_s": 1_970_329}], "Theirs": [{"records_s": 2_151_000, **cold}]}
     found.put("read", "", {**reading, "in-memory broker": [{"records_s": 3_000_000}]}, [])
-    found.put("start", "", {"Ours": [{"silence_s": 0.143}], "Theirs": [{"silence_s": 9.01}]}, [])
+    sizes = {"Ours": [{"table_mb": 66}], "Theirs": [{"table_mb": 44, **WARM}], "earlier release": [{"table_mb": 65}]}
+    found.put("table", "", sizes, [])
+    pauses = [{"silence_s": each} for each in (0.12, 0.95, *[0.143] * 7)]
+    found.put("start", "", {"Ours": pauses, "Theirs": [{"silence_s": 9.01}] * 9}, [])
     published = (
         Published("write-1k", "mb_s", "writing", "MB/s"),
         Published("read", "records_s", "reading", "records/s"),
-        Published("start", "silence_s", "pause", "s", in_readme=True, has_ratio=False),
+        Published("table", "table_mb", "size", "MB"),
+        PAUSE,
     )
     manual, readme, chart = (each.read_text() for each in pages.update(found, Table("main", published, "a.svg"), root))
     assert manual.splitlines() == [
@@ -82,17 +91,30 @@ def test_the_manual_gets_all_rows_rounded_and_the_readme_gets_the_worst_too(root
         BEGIN,
         "Ours 1 and Theirs 2; here.",
         "",
-        "|  | Ours | Theirs | Ours is | In-memory broker |",
-        "| --- | --- | --- | --- | --- |",
-        "| writing | 400 MB/s | 80 MB/s | 5 times better |  |",
+        "|  | Ours | Theirs | Ours is | Ours 0 | In-memory broker |",
+        "| --- | --- | --- | --- | --- | --- |",
+        "| writing | 400 MB/s | 80 MB/s | 5 times better |  |  |",
         "| reading | 2,000,000 records/s | 2,200,000 records/s (still compiling) "
-        "| **1.1 times worse: the worst result** | 3,000,000 records/s |",
-        "| pause | 0.14 s | 9 s |  |  |",
+        "| about equal |  | 3,000,000 records/s |",
+        "| size | 66 MB | 44 MB | **1.5 times worse** | 65 MB |  |",
+        "| pause | 0.14 s (0.12 to 0.95) | 9 s (9 to 9) |  |  |  |",
         pages.END,
         "behind",
     ]
-    assert readme.splitlines()[6:] == manual.splitlines()[7:]
-    assert ">5 times better<" in chart
+    assert readme.splitlines()[4:-2] == [
+        "|  | Ours | Theirs | Ours is |",
+        "| --- | --- | --- | --- |",
+        "| size | 66 MB | 44 MB | **1.5 times worse** |",
+        "| pause | 0.14 s (0.12 to 0.95) | 9 s (9 to 9) |  |",
+    ]
+    assert re.findall(">([^<]*(?:better|equal|worse))<", chart) == ["5 times better", "about equal", "1.5 times worse"]
+
+
+def test_a_range_is_not_published_from_a_few_rounds(root):
+    found = measured()
+    found.put("start", "", dict.fromkeys(found.clusters, [{"silence_s": 1}] * 8), [])
+    with pytest.raises(ValueError, match="ADD=1 PICK=start"):
+        pages.update(found, Table("main", (PAUSE,)), root)
 
 
 def test_no_page_changes_if_a_cluster_lacks_a_published_figure(root):
