@@ -34,8 +34,8 @@ def producer_of(fake, **settings):
     return producer
 
 
-def flood(producer):
-    return [producer.send("wide", bytes(200), key=b"%d" % number) for number in range(10_000)][-1]
+def flood(producer, **options):
+    return [producer.send("wide", bytes(200), key=b"%d" % number, **options) for number in range(10_000)][-1]
 
 
 @pytest.mark.long
@@ -57,7 +57,17 @@ def test_no_batch_is_held_if_the_program_sets_linger_ms(fake, holds, name):
 
 
 @pytest.mark.long
-def test_no_batch_is_held_for_threads_that_wait_for_each_callback(fake, holds):
+def test_no_batch_is_held_if_the_records_have_callbacks(fake, holds):
+    with producer_of(fake) as producer:
+        flood(producer, on_delivery=lambda *_: None)
+    assert not holds
+
+
+@pytest.mark.long
+def test_no_batch_is_held_for_threads_that_each_wait_for_a_reply(fake, holds, monkeypatch):
+    """The callback stands for a reply, of which the producer knows nothing."""
+    monkeypatch.setattr("client.producer.sender.Sender.release_batches", lambda _: None)
+
     def send_all(first):
         for number in range(first, first + 20):
             delivered = threading.Event()
