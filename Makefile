@@ -138,7 +138,7 @@ coverage: $(VENV)/development
 	$(BIN)/coverage run -m pytest $(or $(PICK),tests/unit)
 	$(BIN)/coverage report --skip-covered --show-missing
 
-## ever new clients, groups, topics and users for MINUTES=n; fails if a node or a server still grows (Linux)
+## new clients, groups, topics and users, and killed nodes, for MINUTES=n; fails if a record is lost or a process grows (Linux)
 soak: $(VENV)/development
 	$(BIN)/python -m tests.soak --minutes $(or $(MINUTES),60)
 

@@ -1,4 +1,4 @@
-"""`make soak`: runs rounds against three nodes and their servers, and fails if anything still grows afterwards."""
+"""`make soak`: runs rounds and workers on three nodes, and kills nodes. Fails if anything is lost or still grows."""
 
 import argparse
 import re
@@ -9,63 +9,92 @@ import tempfile
 import time
 from contextlib import closing
 from dataclasses import replace
+from itertools import cycle
 from pathlib import Path
 
 from cluster.config.properties import parse_assignments
-from testkit.local.cluster import load
+from testkit.local.cluster import load, secure
 from testkit.local.free_ports import free_ports
 from tests.e2e.harness import blumfeld, check_logs
 from tests.e2e.secured import lay_out
 from tests.soak.figures import Figures
 from tests.soak.rounds import SETTINGS, Rounds
 from tests.soak.verdict import trends
+from tests.soak.workers import Workers
 
 #: Rounds start at most this often, so that the amount of unexpired state does not follow the machine's speed.
 PERIOD_S = 3.0
+#: Node 1 is never killed, because a restart would hide what it has leaked.
+KILLED_NODES = (2, 3)
+#: How long a killed node stays down. The workers go on meanwhile, and the rounds wait.
+DOWN_S = 10
 
 
-def soak(directory, minutes, settings):
-    """Return the sample of each round."""
-    cluster = lay_out(directory, {"PLAINTEXT": "PLAINTEXT", "USERS": "SASL_PLAINTEXT"}, settings)
+def soak(directory, minutes, kill_every_s, settings):
+    """Return the sample of each round, and the workers' ledger."""
+    cluster = lay_out(directory, {"PLAINTEXT": "PLAINTEXT", "USERS": "SASL_SSL"}, settings)
+    secure(cluster.local)
     try:
         servers = ("--tiered", "--faults", f"--metrics-port={free_ports(3)}")
         output = blumfeld("up", "--detach", "--dir", str(directory), *servers).stdout
         cluster = replace(cluster, local=load(directory))
-        with closing(Rounds(cluster, re.search(r"console: (\S+)", output)[1])) as rounds:
+        with (
+            closing(Rounds(cluster, re.search(r"console: (\S+)", output)[1])) as rounds,
+            closing(Workers(cluster)) as workers,
+        ):
             rounds.run(0)
             print("filling the controllers' history of metadata ...", flush=True)
             rounds.fill_metadata_log()
             print(f"running rounds for {minutes:g} minutes ...", flush=True)
-            figures, samples, end_s = Figures(cluster.local), [], time.monotonic() + 60 * minutes
-            while (started_s := time.monotonic()) < end_s:
-                rounds.run(len(samples) + 1)
-                time.sleep(max(0, started_s + PERIOD_S - time.monotonic()))
-                samples.append(figures.take())
-            return samples
+            figures = Figures(cluster.local, {name: each.pid for name, each in workers.processes.items()})
+            return run_rounds(cluster, rounds, figures, 60 * minutes, kill_every_s), workers.finish()
     finally:
         blumfeld("down", "--dir", str(directory))
+
+
+def run_rounds(cluster, rounds, figures, duration_s, kill_every_s):
+    samples, victims = [], cycle(KILLED_NODES)
+    end_s, kill_s = time.monotonic() + duration_s, time.monotonic() + kill_every_s
+    while (started_s := time.monotonic()) < end_s:
+        rounds.run(len(samples) + 1)
+        time.sleep(max(0, started_s + PERIOD_S - time.monotonic()))
+        samples.append(figures.take())
+        if kill_s <= time.monotonic() < end_s:
+            node_id, kill_s = next(victims), time.monotonic() + kill_every_s
+            print(f"{time.strftime('%H:%M:%S')}  killing node {node_id} after round {len(samples)}", flush=True)
+            cluster.kill(node_id)
+            time.sleep(DOWN_S)
+            cluster.start(node_id)
+            blumfeld("cluster", "status", "--wait", "--timeout=80s", "--dir", str(cluster.local.directory))
+            figures.follow(cluster.node(node_id))
+            # A long run outlasts the rotation of the logs.
+            check_logs(cluster.local.directory)
+    return samples
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--minutes", type=float, required=True, help="the first half is the warm-up")
+    parser.add_argument("--kill-every", type=float, default=180, metavar="SECONDS", help="default: %(default)s")
     parser.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="a setting of the nodes")
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     directory = Path(tempfile.mkdtemp(prefix="blumfeld-soak-"))
     print(f"the cluster is in {directory}, which is kept after a failure", flush=True)
     settings = {key: str(value) for key, value in SETTINGS.items()} | parse_assignments(options.set)
-    samples = soak(directory, options.minutes, settings)
+    samples, ledger = soak(directory, options.minutes, options.kill_every, settings)
     found = trends(samples)
     for trend in found:
         levels = "".join(f"{level:9.1f}" for level in trend.levels)
         print(f"{trend.subject:24}{trend.quantity:26}{levels}{'  GROWS' * trend.is_growing}")
     growing = sum(trend.is_growing for trend in found)
     print(f"{growing} of {len(found)} figures still grow in the second half of {len(samples)} rounds")
+    print(f"the workers: {ledger}")
     check_logs(directory)
-    if not growing:
-        shutil.rmtree(directory)
-    return 1 if growing else 0
+    if growing or not ledger.is_correct:
+        return 1
+    shutil.rmtree(directory)
+    return 0
 
 
 if __name__ == "__main__":

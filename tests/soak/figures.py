@@ -1,7 +1,6 @@
 """Measures the processes, the files and the metrics of a local cluster."""
 
 import os
-from collections import Counter
 
 import psutil
 
@@ -15,16 +14,26 @@ _SERVERS = ("console", "registry", "rest-proxy", "fault-proxy")
 class Figures:
     """Create this once every server has had a request. A process that ends later makes `take` raise."""
 
-    def __init__(self, local):
+    def __init__(self, local, other_pids):
         self._local = local
         self._processes = {}
+        self._processor_ms = {}
         for node in local.nodes:
-            self._processes[node.directory.name] = supervisor = psutil.Process(node.pid)
-            self._processes |= {child.name(): child for child in supervisor.children()}
+            self.follow(node)
         for name in _SERVERS:
-            (self._processes[name],) = psutil.Process(node_lock.owner(local.directory / name)).children()
-        self._processor_ms = Counter()
-        self.take()
+            (server,) = psutil.Process(node_lock.owner(local.directory / name)).children()
+            self._add(name, server)
+        for name, pid in other_pids.items():
+            self._add(name, psutil.Process(pid))
+
+    def follow(self, node):
+        """Measure the present processes of a node, instead of those before its restart."""
+        self._add(node.directory.name, supervisor := psutil.Process(node.pid))
+        for child in supervisor.children():
+            self._add(child.name(), child)
+
+    def _add(self, name, process):
+        self._processes[name], self._processor_ms[name] = process, _processor_ms(process)
 
     def take(self):
         """Return a sample for the verdict. Its processor times are those since the last one."""
@@ -36,8 +45,8 @@ class Figures:
                 sample[f"{node.directory.name}/{page}", SERIES] = sum(not line.startswith(b"#") for line in lines)
         sample["store", FILES] = _count_files(self._local.directory / "store")
         for name, process in self._processes.items():
-            assert process.is_running(), f"{name} has ended"
-            processor_ms = 1000 * sum(process.cpu_times()[:2])
+            assert process.status() != psutil.STATUS_ZOMBIE, f"{name} has ended"
+            processor_ms = _processor_ms(process)
             sample[name, PROCESSOR], self._processor_ms[name] = processor_ms - self._processor_ms[name], processor_ms
             # The kernel drops unused pages of libraries at any time, which would hide a leak of the same size.
             memory = process.memory_info()
@@ -45,6 +54,10 @@ class Figures:
             sample[name, DESCRIPTORS] = process.num_fds()
             sample[name, THREADS] = process.num_threads()
         return sample
+
+
+def _processor_ms(process):
+    return 1000 * sum(process.cpu_times()[:2])
 
 
 def _count_files(directory):

@@ -63,7 +63,8 @@ SETTINGS = {
     "log.segment.delete.delay.ms": 5000,
     "log.cleaner.backoff.ms": 5000,
     "log.cleaner.delete.retention.ms": 20_000,
-    # Deleted segments would be kept for a day.
+    # Deleted segments would be kept for a day, and records that an election has truncated for a week.
+    "blumfeld.deleted.records.ms": 60_000,
     "blumfeld.deleted.segments.bytes": 0,
 }
 
@@ -178,7 +179,8 @@ class Rounds:
     def _log_in(self, name):
         login = {
             "bootstrap.servers": self._cluster.servers("USERS"),
-            "security.protocol": "SASL_PLAINTEXT",
+            "security.protocol": "SASL_SSL",
+            "ssl.ca.location": str(self._cluster.local.directory / "ca.pem"),
             "sasl.mechanism": "SCRAM-SHA-512",
             "sasl.username": name,
             "sasl.password": name,
@@ -204,7 +206,6 @@ class Rounds:
         http("DELETE", instance)
 
     def _change_leaders(self, partition):
-        """No node is restarted, because that would hide what it has leaked."""
         targets = {}
         for name, topic in self._admin.describe_topics(_MOVED).items():
             first, *others = topic.partitions[partition].replicas
