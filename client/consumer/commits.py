@@ -7,6 +7,7 @@ import asyncio
 from collections import deque
 from collections.abc import Callable, Collection, Coroutine, Mapping
 from contextlib import suppress
+from copy import copy
 from functools import partial
 from typing import Any
 
@@ -59,8 +60,16 @@ class Commits:
         #: When the last commit has succeeded.
         self.committed_ms: int | None = None
         self._outage = Outage()
-        #: The error with which automatic commits keep failing.
-        self.trouble: KafkaError | None = None
+        #: The error with which commits keep failing, and the time of the last failure.
+        self._failure: tuple[KafkaError, int] | None = None
+
+    def trouble(self, now_ms: int) -> KafkaError | None:
+        """Return the error with which commits keep failing. Any thread may call it."""
+        if (failed := self._failure) is None:
+            return None
+        # A program that commits only after new records may not try again, so an old failure proves nothing.
+        retry_ms = self._config.max_poll_interval_ms + self._config.default_api_timeout_ms
+        return failed[0] if self.is_automatic or now_ms - failed[1] <= retry_ms else None
 
     def on_subscribed(self, session: GroupSession) -> None:
         self.session = session
@@ -80,18 +89,26 @@ class Commits:
         return self._begin_default()
 
     async def send(self, commit: PendingCommit, deadline: Deadline) -> None:
-        """Raises KafkaError."""
+        """Raises KafkaError. A single refusal, as during a rebalance, is no trouble."""
         coordinator, session = self.require_coordinator(), self.session
-        if session is None:
-            identity = Identity(self._config.group_id)
-            await coordinator.commit(lambda: identity, commit.offsets, deadline, topic_id=commit.topic_id)
-        else:
-            await coordinator.commit(
-                session.committer, commit.offsets, deadline, session.on_commit_rejected, commit.topic_id
-            )
+        self._outage.on_request(self._clock.now_ms())
+        try:
+            if session is None:
+                identity = Identity(self._config.group_id)
+                await coordinator.commit(lambda: identity, commit.offsets, deadline, topic_id=commit.topic_id)
+            else:
+                await coordinator.commit(
+                    session.committer, commit.offsets, deadline, session.on_commit_rejected, commit.topic_id
+                )
+        except KafkaError as error:
+            # The program gets `error`, whose traceback would then keep the program's objects alive.
+            self._outage.on_failure(copy(error))
+            if (trouble := self._outage.trouble("commit", now_ms := self._clock.now_ms())) is not None:
+                self._failure = trouble, now_ms
+            raise
         self._progress.on_committed(commit)
         self._outage.end()
-        self.trouble = None
+        self._failure = None
         if commit.offsets():
             self.committed_ms = self._clock.now_ms()
 
@@ -160,19 +177,9 @@ class Commits:
         self._last.on_positions_committed()
         return self._progress.commit_returned()
 
-    async def _send_automatic(self, commit: PendingCommit, deadline: Deadline) -> None:
-        """Like `send`. A single refusal, as during a rebalance, is no trouble."""
-        self._outage.on_request(self._clock.now_ms())
-        try:
-            await self.send(commit, deadline)
-        except KafkaError as error:
-            self._outage.on_failure(error)
-            self.trouble = self._outage.trouble("commit", self._clock.now_ms())
-            raise
-
     async def _send_starts(self, starts: PendingCommit) -> None:
         try:
-            await self._send_automatic(starts, self._request_deadline())
+            await self.send(starts, self._request_deadline())
         except KafkaError as error:
             text = f"the group's starting position is not committed, and records may have to wait for that: {error}"
             self._cluster.problems.warn(("start", error.code), text)
@@ -182,7 +189,7 @@ class Commits:
 
     async def _send_or_log(self, commit: PendingCommit, deadline: Deadline) -> None:
         try:
-            await self._send_automatic(commit, deadline)
+            await self.send(commit, deadline)
         except KafkaError as error:
             self._log_failure(error)
 

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
+from client.consumer.fetch_outage import FetchOutage
 from client.consumer.fetched import DecodingBudget, FetchedBatches
 from client.consumer.record_reader import DECODED_BYTES_MAX, ConsumerRecord
 from client.errors import ClientError, failure
@@ -152,8 +153,7 @@ class _Partition:
         self.preferred_until_ms = 0
         #: The time of the last fetch response without an error.
         self.fetched_ms: int | None = None
-        #: Lasts while the partition needs a lookup or a fetch, and gets no such response.
-        self.outage = Outage()
+        self.outage = FetchOutage()
 
     def move(self, position: int | None, reset: int | None = None) -> None:
         """Change the position, and discard prefetched data and pending responses."""
@@ -396,13 +396,12 @@ class Fetcher:
         partition_bytes_max = max(1, self._settings.max_partition_fetch_bytes)
         fetchable = []
         for partition, state in self._partitions.items():
-            if not (
-                has_room and state.is_active and state.error is None and state.buffered_bytes < partition_bytes_max
-            ):
-                state.outage.end()
+            if not (has_room and state.is_active and state.buffered_bytes < partition_bytes_max):
+                state.outage.suspend(now_ms)
                 continue
             state.outage.on_request(now_ms)
-            if state.position is not None and not state.in_flight and now_ms >= state.retry_at_ms:
+            is_due = state.error is None and not state.in_flight and now_ms >= state.retry_at_ms
+            if is_due and state.position is not None:
                 replica = state.preferred_replica if now_ms < state.preferred_until_ms else None
                 fetchable.append((partition, replica))
         return fetchable
@@ -481,6 +480,10 @@ class Fetcher:
             for partition_data in topic.partitions:
                 partition = TopicPartition(name, partition_data.partition_index)
                 responded.add(partition)
+                # A response is a success even if a seek has made its records useless.
+                if partition_data.error_code == ErrorCode.NONE and (state := self._partitions.get(partition)):
+                    state.outage.end()
+                    state.fetched_ms = self.fetched_ms = now_ms
                 state = self._finish_fetch(fetch, partition)
                 if state is not None and self._on_partition_data(partition, state, partition_data, now_ms):
                     stale_leaders.append(StaleLeader(partition, partition_data))
@@ -589,8 +592,6 @@ class Fetcher:
         subject = f"{partition.topic}/{partition.partition}"
         if partition_data.error_code != ErrorCode.NONE:
             return self._on_error(partition, state, failure(partition_data.error_code, subject), now_ms)
-        state.outage.end()
-        state.fetched_ms = self.fetched_ms = now_ms
         state.high_watermark = partition_data.high_watermark
         state.last_stable_offset = partition_data.last_stable_offset
         if partition_data.diverging_epoch is not None:

@@ -62,7 +62,7 @@ def closed_health(run_trouble: KafkaError | None) -> ConsumerHealth:
 class PollActivity:
     """A membership's timer misses a manual assignment, the time before the first poll, and a listener that hangs."""
 
-    #: When a poll has last looked for records, or when the consumer got something to read.
+    #: When a poll has last looked for records or ended, or when the consumer first got something to read.
     last_ms: int = 0
     #: The polls that are waiting for records.
     waiting_count: int = 0
@@ -87,8 +87,9 @@ class HealthReporter:
             partition: self._partition(partition, status, next_offsets.get(partition, status.position), now_ms)
             for partition, status in statuses.items()
         }
+        troubles = self._troubles(statuses, next_offsets, partitions, now_ms)
         return ConsumerHealth(
-            trouble=run_trouble or next(filter(None, self._troubles(statuses, partitions, now_ms)), None),
+            trouble=run_trouble or next(filter(None, troubles), None),
             membership="none" if session is None else session.state(now_ms),
             fetch_age_ms=_age_ms(self.fetcher.fetched_ms, now_ms),
             commit_age_ms=_age_ms(self.commits.committed_ms, now_ms),
@@ -111,6 +112,7 @@ class HealthReporter:
     def _troubles(
         self,
         statuses: Mapping[TopicPartition, FetchStatus],
+        next_offsets: Mapping[TopicPartition, int],
         partitions: Mapping[TopicPartition, PartitionHealth],
         now_ms: int,
     ) -> Iterator[KafkaError | None]:
@@ -124,7 +126,8 @@ class HealthReporter:
             if not status.is_paused:
                 subject = f"{partition.topic}/{partition.partition}"
                 yield status.error or status.outage.trouble(subject, now_ms, expected_ms)
-        yield self.commits.trouble
+                yield self.ready.trouble(partition, next_offsets.get(partition, status.position), now_ms)
+        yield self.commits.trouble(now_ms)
         for partition, health in partitions.items():
             if health.oldest_open_offset is not None:
                 yield self.open_records.trouble(partition, health.oldest_open_offset)

@@ -13,18 +13,26 @@ from typing import Any
 
 from client.consumer.decoder import DeserializationError, RecordDecoder
 from client.consumer.record_reader import ConsumerRecord
+from client.errors import ClientError
+from client.network.outage import Outage
+from client.wording import describe_exception
+from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
+from cluster.seams import Clock
 
 
 class ReadyRecords:
-    def __init__(self, decoder: RecordDecoder) -> None:
+    def __init__(self, decoder: RecordDecoder, clock: Clock) -> None:
         self.decoder = decoder
+        self._clock = clock
         #: Ordered within each partition, and not deserialized.
         self.records: deque[ConsumerRecord] = deque()
         #: What the last call has returned. The application may be working on these until it asks for more.
         self.in_hand: Sequence[ConsumerRecord] = ()
         #: The records in hand that no longer count, by their ids. Filtering `in_hand` could undo another thread's take.
         self._discarded: dict[int, ConsumerRecord] = {}
+        #: The offset at which a deserializer has stopped each partition, until the partition returns a record.
+        self._stops: dict[tuple[str, int], tuple[int, Outage]] = {}
 
     def take_one(self) -> ConsumerRecord[Any, Any] | None:
         """Return the next record, if any. If that raises DeserializationError, the record stays the next one."""
@@ -40,11 +48,15 @@ class ReadyRecords:
         if self.decoder.is_identity:
             return record
         try:
-            return self.decoder.decode(record)
-        except BaseException:
+            decoded = self.decoder.decode(record)
+        except BaseException as error:
             records.appendleft(record)
             self.in_hand = ()
+            self._on_failed(record, error)
             raise
+        if self._stops:
+            self._on_returned([record])
+        return decoded
 
     def take(self, records_max: int) -> list[ConsumerRecord[Any, Any]]:
         """Return the next records. DeserializationError is raised only once those before it have been returned."""
@@ -53,6 +65,7 @@ class ReadyRecords:
         with suppress(IndexError):
             taken.extend(islice(iter(self.records.popleft, None), records_max))
         if self.decoder.is_identity:
+            self._on_returned(taken)
             return taken.copy()
         decoded: list[ConsumerRecord[Any, Any]] = []
         try:
@@ -61,10 +74,33 @@ class ReadyRecords:
             if not decoded or not isinstance(error, DeserializationError):
                 self.records.extendleft(reversed(taken))
                 self.in_hand = ()
+                if taken:
+                    self._on_failed(taken[0], error)
                 raise
             self.records.extendleft(reversed(taken[len(decoded) :]))
             self.in_hand = taken[: len(decoded)]
+        self._on_returned(decoded)
         return decoded
+
+    def _on_returned(self, records: Sequence[ConsumerRecord[Any, Any]]) -> None:
+        for partition in first_offsets(records) if self._stops else ():
+            self._stops.pop(partition, None)
+
+    def _on_failed(self, first: ConsumerRecord, error: BaseException) -> None:
+        if (stop := self._stops.get(first[:2])) is None or stop[0] != first.offset:
+            stop = self._stops[first[:2]] = first.offset, Outage()
+        subject = f"{first.topic}/{first.partition} at offset {first.offset}"
+        reason = f"a deserializer has stopped the reading: {describe_exception(error.__cause__ or error)}"
+        stop[1].on_failure(ClientError(ErrorCode.INVALID_RECORD, reason, subject=subject))
+        stop[1].on_request(self._clock.now_ms())
+
+    def trouble(self, partition: TopicPartition, next_offset: int | None, now_ms: int) -> KafkaError | None:
+        """Return the error of a deserializer that keeps a partition at its next offset. Any thread may call it."""
+        if (stop := self._stops.get(partition)) is None:
+            return None
+        # The record is in hand while a deserializer tries it again.
+        is_next = stop[0] in (next_offset, self.offsets_in_hand().get(partition))
+        return stop[1].trouble("", now_ms) if is_next else None
 
     def put_back(self) -> None:
         """Undo a `take_one` or `take` that was interrupted."""

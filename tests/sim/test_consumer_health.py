@@ -1,12 +1,24 @@
 """A consumer reports trouble while it cannot work, and only then."""
 
 import asyncio
+import os
+from functools import partial
+from itertools import product
 
 import pytest
 
-from client import Consumer, ErrorCode, Producer
+from client import Consumer, ErrorCode, KafkaError, Producer, RebalanceListener
 from tests.known_faults import KNOWN_FAULT, known_fault
+from tests.levels import ALL, LEVEL_VARIABLE
 from tests.sim.applications.site import GROUP, Site
+from tests.sim.applications.watched import FAULTS, INPUTS, PROGRAMS, watched
+
+#: Each program meets each fault. Before a release, it does so with each input.
+CASES = [
+    (source, program, fault)
+    for (i, source), (j, program), (k, fault) in product(*map(enumerate, (INPUTS, PROGRAMS, FAULTS)))
+    if os.environ.get(LEVEL_VARIABLE) == ALL or (i + j + k) % len(INPUTS) == 0
+]
 
 
 async def ignore(_record):
@@ -21,6 +33,74 @@ async def stays_healthy(consumer, time_s):
 
 def member(site, protocol="classic", **settings):
     return site.client(Consumer, **site.draw(GROUP) | {"group_protocol": protocol} | settings)
+
+
+@pytest.mark.parametrize(("source", "program", "fault"), CASES)
+def test_there_is_trouble_exactly_while_a_service_is_stuck(source, program, fault):
+    Site(len(source + program + fault)).run(partial(watched, source=source, program=program, fault_name=fault))
+
+
+@pytest.mark.parametrize("fault", ["kill", "cut", "topic denied", "group denied"])
+@pytest.mark.parametrize("source", ["classic", "consumer", "assign"])
+def test_a_service_that_is_stuck_from_its_start_has_trouble(source, fault):
+    Site(1).run(partial(watched, source=source, program="run", fault_name=fault, is_fault_first=True))
+
+
+def test_a_slow_listener_and_slow_work_do_not_add_up():
+    class Slow(RebalanceListener):
+        async def on_partitions_assigned(self, _partitions):
+            await stays_healthy(consumer, 7)
+
+    async def application(site):
+        nonlocal consumer
+        site.start_cluster(1)
+        await site.create("in", 1)
+        async with member(site, max_poll_interval_ms=10_000) as consumer:
+            consumer.subscribe("in", Slow())
+            while not consumer.assignment:
+                await consumer.poll()
+                await stays_healthy(consumer, 4 if consumer.assignment else 1)
+
+    consumer = None
+    Site(1).run(application)
+
+
+def test_a_failed_commit_is_no_lasting_trouble_for_a_program_with_nothing_more_to_commit():
+    async def application(site):
+        site.start_cluster(1)
+        partitions = await site.create("in", 1)
+        async with member(site, enable_auto_commit=False, max_poll_interval_ms=10_000) as consumer:
+            consumer.assign(partitions)
+            await consumer.poll(2000)
+            site.world.network.cut("model", site.world.machines[1].name)
+            with pytest.raises(KafkaError):
+                await consumer.commit({partitions[0]: 0}, timeout_ms=7000)
+            site.world.network.heal("model", site.world.machines[1].name)
+            await consumer.poll(75_000)
+            assert consumer.trouble is None
+
+    Site(1).run(application)
+
+
+@pytest.mark.parametrize("way", ["skip", "seek", "pause"])
+def test_a_bad_record_is_trouble_only_until_the_program_goes_past_it(way):
+    async def application(site):
+        site.start_cluster(1)
+        (partition,) = await site.create("in", 1)
+        async with site.client(Producer) as producer:
+            await producer.send("in", b"no number")
+        async with member(site, arguments={"value_deserializer": int}) as consumer:
+            consumer.assign([partition])
+            with pytest.raises(KafkaError) as raised:
+                await consumer.poll(10_000)
+            await stays_healthy(consumer, 4)
+            await asyncio.sleep(2)
+            assert "in/0 at offset 0: a deserializer has stopped the reading: ValueError" in str(consumer.trouble)
+            arguments = {"skip": [raised.value.record], "seek": [partition, 1], "pause": [partition]}
+            getattr(consumer, way)(*arguments[way])
+            await stays_healthy(consumer, 7)
+
+    Site(1).run(application)
 
 
 @pytest.mark.parametrize("failure", ["kill", "cut"])
@@ -124,10 +204,10 @@ def test_a_coordinator_that_goes_silent_during_a_join_is_trouble():
                 await slow.poll(100)
             consumer.subscribe("in")
             await consumer.poll(2000)
-            site.world.network.cut("application", site.world.machines[1].name)
+            site.world.network.cut("model", site.world.machines[1].name)
             await consumer.poll(20_000)
             troubles.append(consumer.trouble)
-            site.world.network.heal("application", site.world.machines[1].name)
+            site.world.network.heal("model", site.world.machines[1].name)
 
     Site(1).run(application)
     assert troubles != [None], KNOWN_FAULT

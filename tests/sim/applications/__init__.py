@@ -7,4 +7,6 @@ in random order, failing and slow handlers, rebalances and kills. These rules mu
 - No commit passes an unhandled record.
 - A program that ends without an error repeats nothing, and commits everything.
 - Every call ends.
+
+`watched` has the model of `Consumer.trouble`, and tests/sim/test_consumer_health.py runs it.
 """
