@@ -68,6 +68,8 @@ class GroupSession:
         self._watcher: Job | None = None
         self._next_name_lookup_ms = 0
         self._outage = Outage()
+        #: Lasts while the topics of a pattern are looked up. Until they are known, the coordinator gets no request.
+        self._topics_outage = Outage()
         #: Whether the request in flight is one that the coordinator holds until the other members are ready.
         self._is_waiting_for_members = False
         #: `membership.is_stable` after the last event, for other threads.
@@ -83,7 +85,10 @@ class GroupSession:
         if self.membership.is_poll_overdue(now_ms):
             reason = f"the program has not polled for max.poll.interval.ms ({self._rebalance_timeout_ms} ms)"
             return timed_out(self.last_identity.group_id, reason, "look for work that hangs between two polls")
-        return self.membership.error or self._coordinator_trouble(now_ms)
+        subject = self.last_identity.group_id
+        return (
+            self.membership.error or self._coordinator_trouble(now_ms) or self._topics_outage.trouble(subject, now_ms)
+        )
 
     def state(self, now_ms: int) -> Literal["joining", "stable", "unknown", "failed"]:
         """See `ConsumerHealth.membership`. Any thread may call it."""
@@ -179,6 +184,7 @@ class GroupSession:
     def _stop_watcher(self) -> None:
         if self._watcher is not None:
             self._watcher.stop()
+            self._topics_outage.end()
 
     async def _run(self) -> None:
         membership = self.membership
@@ -280,11 +286,14 @@ class GroupSession:
         """Periodically update the subscription with the topics that match the pattern."""
         backoff = self._cluster.backoff()
         while True:
+            self._topics_outage.on_request(self._clock.now_ms())
             try:
                 response = await self._cluster.describe_topics(None, self._cluster.deadline())
-            except KafkaError:
+            except KafkaError as error:
+                self._topics_outage.on_failure(error)
                 await self._clock.sleep_ms(backoff.next_ms())
                 continue
+            self._topics_outage.end()
             backoff.reset()
             self._set_topics(
                 frozenset(

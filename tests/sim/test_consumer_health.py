@@ -41,7 +41,7 @@ def test_there_is_trouble_exactly_while_a_service_is_stuck(source, program, faul
 
 
 @pytest.mark.parametrize("fault", ["kill", "cut", "topic denied", "group denied"])
-@pytest.mark.parametrize("source", ["classic", "consumer", "assign"])
+@pytest.mark.parametrize("source", INPUTS)
 def test_a_service_that_is_stuck_from_its_start_has_trouble(source, fault):
     Site(1).run(partial(watched, source=source, program="run", fault_name=fault, is_fault_first=True))
 
