@@ -64,9 +64,24 @@ def test_no_batch_is_held_if_the_records_have_callbacks(fake, holds):
 
 
 @pytest.mark.long
+def test_a_callback_ends_the_hold_of_the_open_batch_that_takes_its_record(fake, holds):
+    with producer_of(fake) as producer:
+        flood(producer)
+        assert holds
+        # The loop admits what was handed over, so that this thread appends the next record itself.
+        assert producer.counters
+        delivered = threading.Event()
+        producer.send("wide", b"", key=b"9999", on_delivery=lambda *_: delivered.set())
+        assert delivered.wait(5)
+        holds.clear()
+        flood(producer)
+    assert not holds
+
+
+@pytest.mark.long
 def test_no_batch_is_held_for_threads_that_each_wait_for_a_reply(fake, holds, monkeypatch):
     """The callback stands for a reply, of which the producer knows nothing."""
-    monkeypatch.setattr("client.producer.sender.Sender.release_batches", lambda _: None)
+    monkeypatch.setattr("client.sync.producer._Sends.on_first_callback", lambda _: None)
 
     def send_all(first):
         for number in range(first, first + 20):
