@@ -6,12 +6,14 @@ from typing import NamedTuple
 from tests.e2e.worker_programs import POISON
 
 KEYS = 500
+#: So many consecutive records share a key. Only records that a worker holds at the same time can overtake each other.
+_RECORDS_PER_BURST = 4
 #: One of this many records cannot be deserialized, and belongs in the dead-letter topic. So do the numbers in POISON.
 _INVALID_EVERY = 997
 
 
 def key_of(number: int) -> bytes:
-    return b"%d" % (number % KEYS)
+    return b"%d" % (number // _RECORDS_PER_BURST % KEYS)
 
 
 def value_of(number: int) -> bytes:
