@@ -46,6 +46,8 @@ class Workers:
                 return sum(each.offset for each in admin.list_group_offsets(_TOPIC).values()) == self._sent or None
 
             wait_for(is_committed, f"commit of all {self._sent} records", _TIMEOUT_S)
+            members = admin.describe_groups([_TOPIC])[_TOPIC].members
+            assert sum(bool(each.assignment) for each in members) == len(self.processes), f"only {members} still work"
         for name, process in self.processes.items():
             process.terminate()
             assert process.wait(_TIMEOUT_S) == 0, f"{name} has failed"
