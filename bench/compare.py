@@ -262,7 +262,9 @@ def first_results(options: argparse.Namespace) -> Results:
     """Return the results to add to. Exit if they are of other code, another machine or another day."""
     releases, setup = describe_run()
     setup += ", a quick run" * options.quick
-    earlier = _release_and_build([options.beside])[0] if options.beside else ""
+    earlier, build = _release_and_build([options.beside]) if options.beside else ("", "")
+    if build not in setup:
+        sys.exit(f"cannot compare: {earlier} is installed as the {build}, but this run has {setup}")
     if not options.add:
         about = descriptions(options.duration)
         return Results((OURS, THEIRS), about=about, releases=releases, setup=setup, earlier_release=earlier)

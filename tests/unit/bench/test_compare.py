@@ -15,7 +15,7 @@ from compare import OURS, THEIRS
 @pytest.fixture(autouse=True)
 def _no_machine(monkeypatch, tmp_path):
     monkeypatch.setattr(compare, "RESULTS", tmp_path / "results.json")
-    monkeypatch.setattr(compare, "describe_run", lambda: ("releases", "today"))
+    monkeypatch.setattr(compare, "describe_run", lambda: ("releases", "today, tuned build"))
     monkeypatch.setattr(compare.clusters, "servers", lambda *_, **__: nullcontext())
     monkeypatch.setattr(compare.clusters, "in_memory", nullcontext)
 
@@ -63,6 +63,12 @@ def test_new_clusters_of_an_earlier_release_take_turns_for_at_least_nine_rounds(
     assert commands == ["new", "old"] * 9
     with pytest.raises(SystemExit, match=r"beside Blumfeld 0\.1"):
         compare.first_results(compare.parse(["--add"]))
+
+
+def test_an_earlier_release_with_another_build_is_refused(monkeypatch):
+    monkeypatch.setattr(compare, "_release_and_build", lambda _: ("Blumfeld 0.1", "plain Python build"))
+    with pytest.raises(SystemExit, match="cannot compare"):
+        compare.first_results(compare.parse(["--beside=old"]))
 
 
 def test_a_failed_run_names_its_cluster(monkeypatch):
