@@ -4,6 +4,7 @@ import array
 import asyncio
 import random
 import socket
+import threading
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager
 
@@ -13,6 +14,7 @@ from client import ClientError, ErrorCode, Json, sync
 from client import Producer as AsyncProducer
 from client.sync.loop_thread import LoopThread
 from cluster.wire.messages.produce import PRODUCE
+from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.unit.client.fake_cluster import InjectedFault
 
 WRONG = {
@@ -140,6 +142,25 @@ def test_a_callback_may_send_even_to_a_new_topic_and_is_refused_calls_that_wait(
     with sync.Producer(bootstrap_servers=fake.bootstrap_servers) as producer:
         producer.send("orders", b"one", on_delivery=forward)
     assert (values(fake), values(fake, "forwarded"), refusals) == ([b"one", b"three"], [b"two"], [True] * 4)
+
+
+@known_fault
+@pytest.mark.long
+def test_a_send_does_not_wait_for_a_callback_while_the_buffer_has_room(fake):
+    """The callback stands for one that needs a lock which the sending thread holds."""
+
+    def on_delivery(*_):
+        has_begun.set()
+        waits.append(has_sent.wait(1))
+
+    has_begun, has_sent, waits = threading.Event(), threading.Event(), []
+    with sync.Producer(bootstrap_servers=fake.bootstrap_servers) as producer:
+        producer.send("orders", b"", on_delivery=on_delivery)
+        assert has_begun.wait(20)
+        for _ in range(10):
+            producer.send("orders", bytes(100_000))
+        has_sent.set()
+    assert waits == [True], KNOWN_FAULT
 
 
 def test_close_reports_how_many_records_it_drops_and_later_calls_are_refused(fake, caplog):
