@@ -1,6 +1,6 @@
 """Measures the limits of a cluster, a node and a controller. docs/limits.md explains the figures.
 
-    python bench/scale.py                         everything, in half an hour
+    python bench/scale.py                         everything, in a quarter of an hour
     python bench/scale.py partitions segments     selected parts; --help lists them
 
 Each part starts the processes it needs, prints one line per figure, stops within `--limit`, and cleans up. Linux only:
