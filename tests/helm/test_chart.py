@@ -104,7 +104,8 @@ def start(tmp_path):
             variables = json.loads(process.stdout.read())
             with suppress(ProcessLookupError):
                 os.killpg(process.pid, signal.SIGKILL)
-        settings = read_container(variables).node
+        variables = {name: value.replace(str(tmp_path), "") for name, value in variables.items()}
+        settings = read_container(variables, tmp_path).node
         assert not [each for each in settings.warnings if "unknown key" in each]
         return settings.values
 
