@@ -24,7 +24,7 @@ from tests.chaos.disks import Disk
 from tests.chaos.intercept import Intercept, compile_library
 from tests.chaos.machine import CommandFailed, NotAllowed, owned_name, require_root, run, sweep
 from tests.chaos.network import CLIENTS, Cut, Network, address
-from tests.e2e.harness import Cluster, describe_partitions, wait_for
+from tests.e2e.harness import Cluster, partitions_at, wait_for
 from tests.e2e.processes import roles
 from tests.invariants import VIOLATED
 
@@ -103,7 +103,7 @@ class Lab(Cluster):
 
     def partitions_seen_by(self, node_id: int, topic: str) -> dict[int, tuple[int, list[int]]]:
         """Return partition -> (leader, ISR) from this node's metadata, which is stale if the node is isolated."""
-        return describe_partitions(f"{address(node_id)}:{CLIENT_PORT}", topic)
+        return partitions_at(address(node_id), CLIENT_PORT, topic)
 
     # Processes.
 

@@ -144,7 +144,7 @@ def test_a_node_whose_disk_hangs_hands_over_its_leaderships_and_the_quorum(tmp_p
         def leaders() -> set[int]:
             return {leader for leader, _ in lab.partitions_seen_by(other, TOPIC).values()}
 
-        assert victim in leaders()
+        assert victim in wait_for(leaders, "the leaders")
         lab.intercepts[victim].slow_disk(3_600_000)
         wait_for(lambda: leaders().isdisjoint({victim, -1}) or None, "leaders on the other nodes", 60)
         trial.load.wait_for_progress()

@@ -44,6 +44,20 @@ def test_a_leader_cut_off_from_its_followers_but_not_from_clients_acknowledges_n
         time.sleep(LONG_S / 2)
 
 
+def test_the_lab_does_not_take_the_stale_metadata_of_an_isolated_node_for_recovery(tmp_path: Path) -> None:
+    """The isolated node still reports full ISRs. A final read from that node would miss all later records."""
+    with Lab(tmp_path) as lab, experiment(lab, "a leader is cut off, and reports stale metadata"):
+        leader = lab.leader(TOPIC)
+        for other in others_than(leader):
+            lab.network.cut_pair(leader, other)
+        wait_for_another_leader(lab, leader)
+        for _ in range(20):
+            assert lab.partitions_seen_by(leader, TOPIC)[0] == (leader, list(NODES))
+            assert lab.partitions_seen_by(others_than(leader)[0], TOPIC)[0][0] != leader
+        with pytest.raises(AssertionError, match="replicas in every ISR"):
+            lab.wait_full_isr(TOPIC, timeout_s=2)
+
+
 def test_a_leader_cut_off_from_clients_only_stalls_only_its_own_partitions(
     tmp_path: Path,
 ) -> None:

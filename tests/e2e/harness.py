@@ -28,8 +28,10 @@ from confluent_kafka import (
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
+from cluster.wire.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
 from testkit.local.cluster import LocalCluster, LocalNode, load, signal_node, wait_until_down
 from testkit.local.free_ports import free_ports
+from testkit.local.readiness import send_request
 from testkit.local.up import start_nodes
 from tests.invariants import VIOLATED
 from tools.verify.history import EXAMPLES_MAX, Kind, Operation, analyse, dump
@@ -140,11 +142,17 @@ class Cluster:
         return wait_for(lambda: found if (found := self.partitions(topic)[partition][0]) > 0 else None, "a leader")
 
     def wait_full_isr(self, topic: str, size: int = 3, timeout_s: float = 30) -> None:
-        wait_for(
-            lambda: all(len(isr) == size for _, isr in self.partitions(topic).values()) or None,
-            f"{size} replicas in every ISR of {topic}",
-            timeout_s,
-        )
+        """Wait until all brokers in the ISRs report them as full. A broker that has just returned may be stale."""
+
+        def is_full() -> bool | None:
+            found = AdminClient({"bootstrap.servers": self.bootstrap}).list_topics(topic, timeout=10)
+            members = {member for partition in found.topics[topic].partitions.values() for member in partition.isrs}
+            if not members or not members <= found.brokers.keys():
+                return None
+            views = [partitions_at(found.brokers[each].host, found.brokers[each].port, topic) for each in members]
+            return all(len(isr) == size for view in views for _, isr in view.values()) or None
+
+        wait_for(is_full, f"{size} replicas in every ISR of {topic}", timeout_s)
 
     def active_controller(self) -> int:
         """Return the id of the active controller, according to the nodes' logs."""
@@ -329,9 +337,18 @@ def write_in_a_transaction(bootstrap: str, topic: str, partitions: int) -> None:
 
 
 def describe_partitions(bootstrap: str, topic: str) -> dict[int, tuple[int, list[int]]]:
-    """Return partition -> (leader, ISR) from the first broker that responds."""
+    """Return partition -> (leader, ISR) from any broker: librdkafka may ask one that `bootstrap` does not name."""
     found = AdminClient({"bootstrap.servers": bootstrap}).list_topics(topic, timeout=10).topics[topic].partitions
     return {number: (partition.leader, sorted(partition.isrs)) for number, partition in found.items()}
+
+
+def partitions_at(host: str, port: int, topic: str) -> dict[int, tuple[int, list[int]]]:
+    """Return partition -> (leader, ISR) from the metadata of one broker. Raises KafkaException."""
+    request = MetadataRequest(topics=[MetadataRequestTopic(name=topic)], allow_auto_topic_creation=False)
+    response = send_request(host, port, request, MetadataResponse, 9)
+    if response is None or not response.topics[0].partitions:
+        raise KafkaException(f"{host}:{port} did not describe the topic {topic}")
+    return {each.partition_index: (each.leader_id, sorted(each.isr_nodes)) for each in response.topics[0].partitions}
 
 
 def read_all(bootstrap: str, topic: str, partitions: int) -> dict[int, list[tuple[int, bytes]]]:
