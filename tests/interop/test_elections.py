@@ -49,8 +49,10 @@ def test_librdkafka_with_many_small_batches_in_flight(target):
 
 
 @pytest.mark.parametrize("name", [each for each in CLIENTS if CLIENTS[each].partition_count == PARTITION_COUNT])
-def test_each_record_is_stored_once(target, name):
+def test_each_record_is_stored_once(target, name, monkeypatch):
     need(CLIENTS[name].missing())
+    # kafkajs looks up the leader before its backoff, which by default is longer than a leadership in this test.
+    monkeypatch.setenv("QUICK_RETRIES", "1")
     topic, numbers, sent = f"elections-{name}", itertools.count(), []
     with constant_elections(target.bootstrap, topic):
         until_s = time.monotonic() + (10 if _IS_WHOLE else 1)

@@ -83,6 +83,7 @@ async function writeRun(bootstrap, topic, run) {
   const producer = kafka(bootstrap).producer({
     idempotent: acks === 'all',
     maxInFlightRequests: 1,
+    ...('QUICK_RETRIES' in process.env && { retry: { retries: 100, initialRetryTime: 20, maxRetryTime: 100 } }),
     createPartitioner: () => ({ message }) => message.partition,
   })
   await producer.connect()
