@@ -30,14 +30,22 @@ class SteadySender:
         with log.open("ab") as errors:
             self._process = start_program(client, self._network.bootstrap, name, errors, IDEMPOTENT="1")
         self.results: dict[str, list[Result]] = {"sends": []}
+        self._begun = self._ended = 0
+        #: The last time at which all sends had ended.
+        self._idle_s = 0.0
         self._thread = threading.Thread(target=self._run)
         self._thread.start()
 
     def has_succeeded(self, call: str, since_s: float) -> bool:
-        """Return whether a send has succeeded since `since_s`, and the share of retried requests is zero again."""
+        """Return whether a send has succeeded since `since_s`, and the share of retried requests is zero again.
+
+        An earlier send may still be in its backoff and fail later, so all earlier sends must have ended too.
+        """
         newest = self._network.produce_responses[-_REQUESTS:]
         good = sum(when_s >= since_s and not has_error for when_s, has_error in newest)
-        return good == _REQUESTS and any(each.began_s >= since_s and not each.error for each in self.results[call])
+        if good < _REQUESTS or self._idle_s < newest[0][0]:
+            return False
+        return any(each.began_s >= since_s and not each.error for each in self.results[call])
 
     def errors(self, call: str) -> list[str]:
         return [each.error for each in self.results[call] if each.error is not None]
@@ -56,6 +64,9 @@ class SteadySender:
         for line in self._process.stdout:
             # A line does not say which send has ended, so a send counts from its end.
             self.results["sends"].append(Result(time.monotonic(), json.loads(line)["error"]))
+            self._ended += 1
+            if self._ended == self._begun:
+                self._idle_s = time.monotonic()
             if pacer.ident is None:
                 pacer.start()
         if pacer.ident is not None:
@@ -67,5 +78,6 @@ class SteadySender:
             time.sleep(_INTERVAL_S)
 
     def _begin_send(self) -> None:
+        self._begun += 1
         with suppress(BrokenPipeError):
             self._process.stdin.write(b"produce\n")
