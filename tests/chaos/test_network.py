@@ -51,9 +51,13 @@ def test_the_lab_does_not_take_the_stale_metadata_of_an_isolated_node_for_recove
         for other in others_than(leader):
             lab.network.cut_pair(leader, other)
         wait_for_another_leader(lab, leader)
+
+        def first_partition_at(node_id: int) -> tuple[int, list[int]]:
+            return wait_for(lambda: lab.partitions_seen_by(node_id, TOPIC)[0], f"metadata from node {node_id}")
+
         for _ in range(20):
-            assert lab.partitions_seen_by(leader, TOPIC)[0] == (leader, list(NODES))
-            assert lab.partitions_seen_by(others_than(leader)[0], TOPIC)[0][0] != leader
+            assert first_partition_at(leader) == (leader, list(NODES))
+            assert first_partition_at(others_than(leader)[0])[0] != leader
         with pytest.raises(AssertionError, match="replicas in every ISR"):
             lab.wait_full_isr(TOPIC, timeout_s=2)
 
