@@ -55,11 +55,6 @@ ACCEPTED = {
         "older-sarama sends": _at_an_election("fails", "5 of 6", "3 of 4", "it gives up a message"),
         "older-kafka-python transact": _at_an_election("breaks", "6 of 6", "4 of 4", "its transaction hangs"),
     },
-    "a broker starts slowly": {
-        "platformatic sends": Accepted(
-            "breaks", "5 of 6", "it retries for ever if its partitions get different leaders"
-        ),
-    },
 }
 #: Late offsets do not concern a plain producer.
 STATES_OF_SENDS = [name for name, state in STATES.items() if not state.offsets_delay_s]
