@@ -11,6 +11,7 @@ from broker.metadata.link.discovery import ControllerDiscovery
 from broker.metadata.link.submitter import CommandSubmitter
 from broker.metadata.link.watch import MetadataWatch
 from broker.peer_state.lease import Lease
+from cluster.diagnostics.outage import WarningSchedule
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.log_ends import LogReport
 from cluster.metadata.messages import (
@@ -78,6 +79,8 @@ class BrokerSession:
         self._shutdown_allowed = False
         #: When the last heartbeat response arrived, without those that show a missed fencing.
         self._last_response_ms = context.clock.now_ms()
+        #: A restarted broker counts as a duplicate until the controller has probed and fenced its former process.
+        self._duplicate_warnings = WarningSchedule(context.settings.warn_after_ms)
         context.net.serve_call(PROBE, self._on_probe)
 
     def heartbeat_overdue_ms(self) -> int:
@@ -200,9 +203,12 @@ class BrokerSession:
         except KafkaError as error:
             if error.code in _FATAL_ERRORS:
                 raise RegistrationRefused(error.code, error.message) from None
-            log.warning("broker %d is not registered yet: %s", identity.broker_id, error)
+            is_duplicate = error.code is ErrorCode.DUPLICATE_BROKER_REGISTRATION
+            if not is_duplicate or self._duplicate_warnings.due(True, self._clock.now_ms()) is not None:
+                log.warning("broker %d is not registered yet: %s", identity.broker_id, error)
             await self._clock.sleep_ms(self._context.backoff_ms(2))
             return
+        self._duplicate_warnings.due(False, self._clock.now_ms())
         self.broker_epoch = registered.broker_epoch
         log.info("broker %d registered with epoch %d", identity.broker_id, self.broker_epoch)
         self._context.notify_change()

@@ -405,7 +405,11 @@ def test_a_command_that_fails_as_a_whole_raises_its_code() -> None:
     story(scenario)
 
 
-def test_a_restarted_broker_registers_before_its_previous_lease_expires() -> None:
+def _warnings_of_registration(caplog: pytest.LogCaptureFixture) -> list[str]:
+    return [each.message for each in caplog.records if each.levelname == "WARNING" and "registered" in each.message]
+
+
+def test_a_restarted_broker_registers_before_its_previous_lease_expires(caplog: pytest.LogCaptureFixture) -> None:
     async def scenario(controllers: Controllers) -> None:
         (first, *others) = await _three(controllers)
         first.mute()
@@ -413,18 +417,20 @@ def test_a_restarted_broker_registers_before_its_previous_lease_expires() -> Non
         second = await Broker(controllers, 1, life=2).start()
         assert await second.link.wait_unfenced(1000)
         assert second.link.broker_epoch > first.link.broker_epoch
+        assert _warnings_of_registration(caplog) == []
         for each in (first, second, *others):
             await each.kill()
 
     story(scenario)
 
 
-def test_a_second_broker_with_the_same_id_is_rejected() -> None:
+def test_a_second_broker_with_the_same_id_is_rejected(caplog: pytest.LogCaptureFixture) -> None:
     async def scenario(controllers: Controllers) -> None:
         (first, *others) = await _three(controllers)
         second = Broker(controllers, 1, life=2)
         second.link.start()
-        assert not await second.link.wait_unfenced(3000)
+        assert not await second.link.wait_unfenced(4000)
+        assert "broker 1 is already running at broker:9201" in _warnings_of_registration(caplog)[0]
         assert not _fenced(controllers, 1)
         assert not first.link.is_fenced
         for each in (first, second, *others):
