@@ -122,6 +122,14 @@ class Reader:
         return found
 
     def close(self) -> None:
+        """Give up the partitions first. librdkafka's `close` can hang if a rebalance begins, also with Apache Kafka."""
+
+        def has_none() -> bool | None:
+            self._consumer.consume(_BATCH, 0.001)
+            return not self.owned or None
+
+        self._consumer.unsubscribe()
+        wait_for(has_none, f"revocation of the partitions of {self.name}", WAIT_S)
         self._consumer.close()
 
 
