@@ -58,7 +58,6 @@ ACCEPTED = {
     },
     "a broker is stopped": {
         "franz-go consume": Accepted("fails", "6 of 20", _PORT_CLOSED),
-        "franz-go transact": Accepted("fails", "2 of 20", _PORT_CLOSED),
         "older-franz-go consume": Accepted("fails", "6 of 20", _PORT_CLOSED),
         "older-franz-go transact": Accepted("fails", "16 of 20", _PORT_CLOSED),
     },
