@@ -15,6 +15,7 @@ from typing import Any
 import confluent_kafka
 import pytest
 
+from blumfeld import OffsetAndMetadata, TopicPartition
 from client import sync
 from client.admin.admin import ConfigChange, ConfigResource, ResourceType
 from client.admin.groups import GroupDescription
@@ -337,6 +338,10 @@ def test_fifty_members_joining_one_by_one_converge_and_the_history_explains_it(
         # All members run in this process, which may stall for longer than the usual session timeout of these tests.
         group = ConfigResource(ResourceType.GROUP, group_under_test.group)
         admin.alter_configs(group, [ConfigChange("consumer.session.timeout.ms", str(_LONG_SESSION_MS))])
+        # If a partition is revoked while librdkafka looks up its earliest offset, the client fetches it all the same.
+        # It delivers those records when the partition returns. Committed offsets make that lookup unnecessary.
+        starts = {TopicPartition(group_under_test.topic, number): OffsetAndMetadata(0) for number in range(STORM)}
+        assert not any(admin.alter_group_offsets(group_under_test.group, starts).values())
         long_session = {"session.timeout.ms": _LONG_SESSION_MS} if protocol == "classic" else {}
         for number in range(STORM):
             group_under_test.join(f"m{number}", settings=long_session)
