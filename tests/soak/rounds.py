@@ -59,8 +59,6 @@ SETTINGS = {
     "producer.id.expiration.check.interval.ms": 5000,
     "transactional.id.expiration.ms": 20_000,
     "transaction.remove.expired.transaction.cleanup.interval.ms": 5000,
-    # The active segment is not compacted, and each new coordinator reads all of it.
-    "log.roll.ms": 30_000,
     "log.retention.check.interval.ms": 5000,
     "log.segment.delete.delay.ms": 5000,
     "log.cleaner.backoff.ms": 5000,
