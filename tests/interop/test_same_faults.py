@@ -56,6 +56,7 @@ ACCEPTED = {
         "older-sarama sends": _at_an_election("fails", "5 of 6", "3 of 4", "it gives up a message"),
         "older-kafka-python transact": _at_an_election("breaks", "6 of 6", "4 of 4", "its transaction hangs"),
     },
+    # "franz-go transact" breaks for the same reason in 2 of 20 runs, so it rarely fails every attempt.
     "a broker is stopped": {
         "franz-go consume": Accepted("fails", "6 of 20", _PORT_CLOSED),
         "older-franz-go consume": Accepted("fails", "6 of 20", _PORT_CLOSED),
