@@ -125,7 +125,8 @@ async def seek(
     dry_run: bool,
     share: bool = False,
 ) -> None:
-    async with Admin(target.config()) as admin, Consumer(target.config(allow_auto_create_topics=False)) as consumer:
+    config = target.config(allow_auto_create_topics=False, auto_offset_reset="none", isolation_level="read_uncommitted")
+    async with Admin(target.config()) as admin, Consumer(config) as consumer:
         await admin.open(target.timeout_ms)
         described = (await admin.describe_groups([name]))[name]
         if isinstance(described, GroupDescription):

@@ -4,6 +4,7 @@ import asyncio
 import base64
 import codecs
 from collections.abc import Callable, Coroutine, Iterator
+from contextlib import suppress
 from typing import Any, Final
 
 from client.config import producer_config
@@ -177,7 +178,8 @@ async def _steps(session: Session, arguments: Arguments, interrupted: asyncio.Ev
             try:
                 is_taken = await _unless(interrupted, take(reader.batches(_base64(step, "piece"), is_last=is_last)))
             except (BadLine, KafkaError) as error:
-                await producer.flush()
+                with suppress(KafkaError):
+                    await producer.flush()
                 raise BadRequest(_describe(session, error, producer.counters.acknowledged)) from None
             if not is_taken:
                 notes = await _abandon(session, producer)
@@ -205,7 +207,8 @@ async def _unless(interrupted: asyncio.Event, work: Coroutine[Any, Any, None]) -
 async def _abandon(session: Session, producer: Producer) -> list[str]:
     """Close the producer after a short wait, and return notes on the records that are not acknowledged."""
     trouble = producer.trouble
-    await producer.close(timeout_ms=_INTERRUPTED_FLUSH_MS)
+    with suppress(KafkaError):
+        await producer.close(timeout_ms=_INTERRUPTED_FLUSH_MS)
     if not producer.counters.failed:
         return []
     cause = "" if trouble is None else f": {session.format_error(trouble)}"

@@ -121,7 +121,8 @@ async def seek(session: Session, arguments: Arguments) -> dict[str, Any]:
     """
     admin, name, topic = session.admin, arguments.text("name"), arguments.text("topic")
     position = position_of(arguments, "to")
-    async with Consumer(session.config_for(CONSUMER_KEYS), allow_auto_create_topics=False) as consumer:
+    settings = {"auto.offset.reset": "none", "isolation.level": "read_uncommitted"}
+    async with Consumer(session.config_for(CONSUMER_KEYS) | settings, allow_auto_create_topics=False) as consumer:
         numbers = list((await consumer.partitions_for(topic)).partitions)
         if arguments.has("partition"):
             numbers = [arguments.number("partition", high=len(numbers) - 1)]

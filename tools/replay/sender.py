@@ -6,6 +6,7 @@ record has a transaction of its own unless its destination is known to take such
 
 import asyncio
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from typing import Final, NamedTuple
 
 from client.consumer.record_reader import ConsumerRecord
@@ -151,9 +152,11 @@ async def write(producer: Producer, records: Sequence[Outgoing]) -> list[RecordM
             await producer.send(topic, value, key=key, partition=partition, headers=headers)
             for _, topic, partition, key, value, headers in records
         ]
-        await producer.flush()
     except KafkaError as error:
         raise _cause(error) from None
+    # Each delivery has its own error.
+    with suppress(KafkaError):
+        await producer.flush()
     written, errors = [], []
     for delivery in deliveries:
         try:

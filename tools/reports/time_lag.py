@@ -13,6 +13,8 @@ from cluster.ids import TopicPartition
 _TIMEOUT_MS: Final = 2000
 _SETTINGS: Final[dict[str, Setting]] = {
     "auto.offset.reset": "earliest",
+    # The lag counts up to the high watermark.
+    "isolation.level": "read_uncommitted",
     "max.partition.fetch.bytes": 1,
     "fetch.max.wait.ms": 100,
 }

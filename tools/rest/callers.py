@@ -5,7 +5,7 @@ import hmac
 import secrets
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from typing import Final
 
@@ -14,6 +14,7 @@ from client.config import Setting, client_config, producer_config
 from client.consumer.consumer import Consumer
 from client.network.client import Cluster
 from client.producer.producer import Producer
+from cluster.errors import KafkaError
 from cluster.wire.messages.metadata import MetadataRequest
 from tools.http.logins import NO_LOGIN, REMEMBERED_MS, WRONG_LOGIN, LoginQueue, log_in, read_basic
 from tools.registry_target import RegistryTarget
@@ -62,7 +63,9 @@ class Caller:
             self.requests, self.used_s = self.requests - 1, time.monotonic()
 
     async def close(self) -> None:
-        await self.producer.close(timeout_ms=0)
+        # Each request has reported its own failed records.
+        with suppress(KafkaError):
+            await self.producer.close(timeout_ms=0)
         await self.admin.close()
 
 

@@ -80,12 +80,18 @@ def producer_settings(target: Target) -> dict[str, Setting]:
 def consumer_settings(target: Target) -> dict[str, Setting]:
     """A consumer that has lost its proxy leaves its group after the short session timeout."""
     settings = _settings(
-        target, CONSUMER_KEYS, fetch_max_bytes=_FETCH_BYTES, session_timeout_ms=10_000, heartbeat_interval_ms=1000
+        target,
+        CONSUMER_KEYS,
+        auto_offset_reset="latest",
+        isolation_level="read_committed",
+        fetch_max_bytes=_FETCH_BYTES,
+        session_timeout_ms=10_000,
+        heartbeat_interval_ms=1000,
     )
     return settings | {"enable.auto.commit": False, "allow.auto.create.topics": False}
 
 
-def _settings(target: Target, keys: Mapping[str, Key], **defaults: int) -> dict[str, Setting]:
+def _settings(target: Target, keys: Mapping[str, Key], **defaults: int | str) -> dict[str, Setting]:
     given = target.config(
         keys, client_id="blumfeld-rest-proxy", retry_backoff_ms=20, retry_backoff_max_ms=250, **defaults
     )

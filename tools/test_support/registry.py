@@ -18,7 +18,8 @@ _STILL_REFERENCED: Final = 42206
 async def _stored_keys(target: Target) -> list[dict[str, Any]]:
     """Return the keys that have a value in the registry's topic, oldest first. Its API cannot list configs or modes."""
     partition, values = TopicPartition(SCHEMAS_TOPIC, 0), dict[bytes, bytes | None]()
-    async with Consumer(target.config(auto_offset_reset="earliest", fetch_max_wait_ms=_POLL_MS)) as consumer:
+    config = target.config(auto_offset_reset="earliest", isolation_level="read_uncommitted", fetch_max_wait_ms=_POLL_MS)
+    async with Consumer(config) as consumer:
         end = (await consumer.end_offsets([partition]))[partition]
         consumer.assign([partition])
         while await consumer.position(partition) < end:
