@@ -32,7 +32,7 @@ from cluster.bucket.bucket import Bucket
 from cluster.config.store import URL_KEY, parse_store_url
 from cluster.host.cloud_store import CloudStore
 from tests.interop.seaweed import KEY_ID, SECRET, running_seaweed
-from tests.interop.test_same_tiers import KAFKA_SETTINGS
+from tests.interop.tier_settings import KAFKA_SETTINGS
 
 RECORD_BYTES = 2000
 WRITE_BYTES_PER_S = 30e6

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from cluster.diagnostics.outage import NO_MAJORITY
 from tests.chaos.lab import Lab
-from tests.chaos.test_guarantees import DEFAULTS, WRONG_CLOCKS, Site
+from tests.chaos.site import DEFAULTS, WRONG_CLOCKS, Site
 from tests.compare_release.facts import ROW_FAILS, Observation, warning_kinds
 from tests.e2e.harness import logged_warnings
 from tests.guarantees import rows

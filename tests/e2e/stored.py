@@ -10,6 +10,11 @@ from blumfeld.sync import Admin
 from testkit.local.cluster import load
 from tests.e2e.harness import Cluster, blumfeld, free_ports
 
+READERS = (
+    *(("--group", name, "-X", f"group.protocol={name}") for name in ("classic", "consumer")),
+    ("--share", "workers"),
+)
+
 
 @contextmanager
 def stored_cluster(name, scratch):
@@ -59,3 +64,8 @@ def check_records(cluster, expected):
             assert read(cluster, topic, "--committed") == committed
     # The command fails if the broker reports missing or corrupt records.
     run_command(cluster, "cluster", "status")
+
+
+def check_readers_get(cluster, *values):
+    for reader in READERS:
+        assert run_command(cluster, "consume", "events", *reader, "-n", str(len(values))).split() == list(values)

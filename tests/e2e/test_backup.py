@@ -11,7 +11,7 @@ from collections import Counter
 from contextlib import contextmanager
 
 import pytest
-from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 from blumfeld.sync import Admin
 from client.admin.admin import ConfigChange, ConfigResource, ResourceType
@@ -19,6 +19,7 @@ from client.offsets import OffsetAndMetadata
 from cluster.ids import TopicPartition as Key
 from cluster.metadata.balancing import DRAINED_BROKERS
 from testkit.local.free_ports import free_ports
+from tests.e2e.backed_up_topics import bounds, read, write
 from tests.e2e.harness import BLUMFELD, Load, blumfeld, running_cluster, wait_for
 from tests.e2e.processes import is_connected
 
@@ -31,52 +32,6 @@ ALL = dict.fromkeys(("compacted", "trimmed", "emptied", "open", "never", "again"
 ALL |= {"stamped": 2, "load": 3, "transfers": 3}
 IDEMPOTENT = {"enable.idempotence": True}
 CLEANER = {"log.cleaner.backoff.ms": "100"}
-
-
-def read(config, topics, isolation="read_uncommitted"):
-    """Return (topic, partition) -> every record with all its fields."""
-    consumer = Consumer(
-        {
-            **config,
-            "group.id": "reader",
-            "enable.auto.commit": False,
-            "enable.partition.eof": True,
-            "isolation.level": isolation,
-            "check.crcs": True,
-            "fetch.wait.max.ms": 20,
-        }
-    )
-    found = {(topic, number): [] for topic, partitions in topics.items() for number in range(partitions)}
-    unfinished = set(found)
-    consumer.assign([TopicPartition(*key, -2) for key in found])
-    while unfinished:
-        message = consumer.poll(30)
-        assert message is not None, f"{unfinished} did not end"
-        key = (message.topic(), message.partition())
-        if message.error() is None:
-            found[key].append(
-                (message.offset(), message.timestamp(), message.key(), message.value(), message.headers())
-            )
-        else:
-            assert message.error().code() == KafkaError._PARTITION_EOF
-            unfinished.discard(key)
-    consumer.close()
-    return found
-
-
-def bounds(config, topics):
-    keys = [Key(topic, number) for topic, partitions in topics.items() for number in range(partitions)]
-    with Admin(config) as admin:
-        starts, ends = (admin.list_offsets(dict.fromkeys(keys, at)) for at in (-2, -1))
-    return {key: (starts[key].offset, ends[key].offset) for key in keys}
-
-
-def write(config, topic, numbers, *, keys=10**6, **settings):
-    producer = Producer({**config, **settings})
-    for number in numbers:
-        value = b"%d" % number * 20
-        producer.produce(topic, value, b"%d" % (number % keys), headers={"n": b"%d" % number})
-    assert producer.flush(30) == 0
 
 
 @contextmanager

@@ -12,18 +12,9 @@ from blumfeld.sync import Producer
 from blumfeld.testing import ClusterError, local_cluster
 from testkit.local.free_ports import free_ports
 from tests.e2e.harness import blumfeld, wait_for
+from tests.e2e.user_projects import pytest_on
 
 _RUN = (sys.executable, "-P", "-m", "blumfeld", "run", "-n", "1", "--")
-
-
-def pytest_on(directory, source, *options):
-    """Run pytest on a project with these tests and return its output."""
-    (directory / "test_project.py").write_text(source)
-    environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST")}
-    command = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-rs", *options]
-    return subprocess.run(
-        command, cwd=directory, env=environment, capture_output=True, text=True, timeout=240, check=False
-    ).stdout
 
 
 BROKEN = """

@@ -7,9 +7,8 @@ and in the end all replicas are identical.
 import os
 import shutil
 import signal
-import subprocess
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -26,8 +25,8 @@ from testkit.local.cluster import ClusterError
 from tests.e2e.harness import Cluster, Load, blumfeld, read_all, running_cluster, wait_for
 from tests.e2e.processes import is_running
 from tests.e2e.raw import Raw
+from tests.e2e.small_disks import NODES, data, small_disk
 
-NODES = (1, 2, 3)
 #: The node whose disk is damaged.
 VICTIM = 3
 RECORDS = 400
@@ -67,10 +66,6 @@ def fill(cluster: Cluster, *topics: str) -> None:
 
 def folder(cluster: Cluster, node_id: int, topic: str) -> Path:
     return data(cluster, node_id) / f"{topic}-0"
-
-
-def data(cluster: Cluster, node_id: int) -> Path:
-    return cluster.node(node_id).directory / "data"
 
 
 def logs(cluster: Cluster, node_id: int, topic: str) -> list[Path]:
@@ -408,20 +403,6 @@ def test_a_vanished_data_directory_stops_its_node_and_nothing_is_lost(cluster: C
     cluster.start(VICTIM)
     cluster.wait_full_isr("gone")
     wait_equal(cluster, "gone")
-
-
-@contextmanager
-def small_disk(directory: Path, size: int) -> Iterator[None]:
-    """Mount a file system of `size` bytes over `directory`, with a copy of its files. Skip the test if that fails."""
-    saved = shutil.copytree(directory, directory.with_name("saved"))
-    mounted = subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size}", "none", directory], capture_output=True)
-    if mounted.returncode:
-        pytest.skip(f"cannot mount a small file system: {mounted.stderr.decode().strip()}")
-    try:
-        shutil.copytree(saved, directory, dirs_exist_ok=True)
-        yield
-    finally:
-        subprocess.run(["umount", "--lazy", directory], check=True)
 
 
 def test_a_full_disk_takes_one_broker_out_until_there_is_space_and_nothing_is_lost(cluster: Cluster) -> None:

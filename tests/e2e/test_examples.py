@@ -7,9 +7,9 @@ import sys
 
 from testkit.local.free_ports import free_ports
 from tests.e2e.harness import blumfeld, running_cluster
+from tests.e2e.page_examples import ROOT, run_page
+from tests.e2e.shell import run
 from tests.e2e.shown_output import assert_shown
-from tests.e2e.test_first_pages import ROOT, run_page
-from tests.e2e.test_testing_page import run
 
 EXAMPLES = ROOT / "examples"
 

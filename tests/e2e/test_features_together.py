@@ -20,9 +20,9 @@ from client.group.coordinator import COORDINATOR_RETRIABLE, CoordinatorAddress
 from cluster.wire.messages.streams_groups import StreamsGroupHeartbeatRequest, Subtopology, Topology
 from testkit.local.cluster import load
 from testkit.local.free_ports import free_ports
+from tests.e2e.answers import point_ms
 from tests.e2e.harness import Cluster, blumfeld, check_logs, wait_for
-from tests.e2e.test_copies import point_ms
-from tests.e2e.test_monitoring import MONITORING, samples, total
+from tests.e2e.metrics import MONITORING, samples, total
 
 GROUP_TYPES = ("classic", "consumer", "share", "streams")
 FEATURES = ("tls", "sasl", "acls", "quotas", "store", "metrics", "registry", "transactions", *GROUP_TYPES)

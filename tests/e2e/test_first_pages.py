@@ -3,25 +3,11 @@
 import re
 import subprocess
 import sys
-from pathlib import Path
 
 from testkit.local.free_ports import free_ports
+from tests.e2e.page_examples import ROOT, run_page
 from tests.e2e.shown_output import assert_shown
-from tests.e2e.test_testing_page import run
 from tools.default_cluster import default_directory
-
-ROOT = Path(__file__).parents[2]
-
-
-def run_page(page, directory, port):
-    """Run the page's examples and return their output."""
-    output = ""
-    for language, example in re.findall(r"```(sh|python)\n(.*?)```", (ROOT / page).read_text(), re.DOTALL):
-        text = re.sub(r"^.*pip install.*", "", example.replace("19092", str(port)), flags=re.MULTILINE)
-        command = ("sh", "-ec") if language == "sh" else (sys.executable, "-c")
-        text = text.replace("--detach", f"--detach --port {port}")
-        output += run(directory, *command, text, KAFKA_BOOTSTRAP_SERVERS=f"127.0.0.1:{port}")
-    return output
 
 
 def test_the_installation_page_shows_the_real_output(tmp_path):

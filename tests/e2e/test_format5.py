@@ -9,15 +9,10 @@ regenerate it: add another directory for another format.
 import shutil
 from pathlib import Path
 
+from tests.e2e.format5_topics import IN_STORE, ON_DISK
 from tests.e2e.harness import check_logs, running_cluster, wait_for
 from tests.e2e.stored import append, check_records, numbered, run_command, stored_cluster
 
-IN_STORE = {"orders": ['0 ={"id":7}'], "tiered": [*numbered(1, 9), "9 =aborted", "11 =11"]}
-ON_DISK = {
-    "events": numbered(0, 9),
-    "trimmed": numbered(4, 9),
-    "users": ["2 c=1", "4 a=2", "5 b=", "7 d=1", "9 c=aborted"],
-}
 CONTINUED = IN_STORE | {"tiered": [*IN_STORE["tiered"], "13 =13"]}
 
 

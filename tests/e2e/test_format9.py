@@ -6,18 +6,8 @@ it: add another directory for another format.
 """
 
 from tests.e2e.harness import blumfeld, check_logs
-from tests.e2e.stored import append, numbered, read, run_command, stored_cluster
+from tests.e2e.stored import append, check_readers_get, numbered, read, run_command, stored_cluster
 from tests.releases import OLD_CODE_MARK, extract
-
-READERS = (
-    *(("--group", name, "-X", f"group.protocol={name}") for name in ("classic", "consumer")),
-    ("--share", "workers"),
-)
-
-
-def check_readers_get(cluster, *values):
-    for reader in READERS:
-        assert run_command(cluster, "consume", "events", *reader, "-n", str(len(values))).split() == list(values)
 
 
 def test_everything_is_there_after_the_upgrade_and_after_going_back(tmp_path, monkeypatch):

@@ -9,7 +9,7 @@ from random import Random
 import pytest
 
 from tests.e2e import pytest_steps
-from tests.e2e.test_clusters_for_tests import pytest_on
+from tests.e2e.user_projects import pytest_on
 
 HEAD = """
 import signal, unittest

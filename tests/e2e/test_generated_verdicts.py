@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.test_testing_page import run
+from tests.e2e.shell import run
 from tests.unit.testkit.verdict.programs import Api, Parts, events_in
 from tests.unit.testkit.verdict.virtual_stage import verdict_of
 

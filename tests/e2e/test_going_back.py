@@ -28,11 +28,11 @@ from testkit.local.cluster import HOST
 from testkit.local.cluster import load as load_cluster
 from testkit.local.free_ports import free_ports
 from testkit.local.registry_process import stop_registry
-from tests.e2e import test_copies as copies
+from tests.e2e import answers as copies
 from tests.e2e.group_client import SocketGroupClient
 from tests.e2e.harness import Cluster, Load, blumfeld, check_logs, running_cluster, wait_for
 from tests.e2e.mirroring import following
-from tests.e2e.test_registry import call, id_for
+from tests.e2e.registry_calls import call, id_for
 from tests.releases import LAST_RELEASE, extract
 from tests.unit.node.registry.protobuf_files import PYTHON, SOURCE
 from tools.mirror.ledger import LEDGER_TOPIC, Kind

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from testkit.verdict.scenarios import SCENARIOS
-from tests.e2e.test_testing_page import run
+from tests.e2e.shell import run
 
 PAGE = (Path(__file__).parents[2] / "docs" / "lost-records.md").read_text()
 PROGRAM = shlex.quote(str(Path(__file__).with_name("habits.py")))

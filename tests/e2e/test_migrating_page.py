@@ -14,10 +14,10 @@ from blumfeld import SchemaReference, SchemaRegistry, SchemaText
 from blumfeld.sync import Producer
 from cli.mirror.command import mirror
 from cluster.ids import TopicPartition
+from tests.e2e.backed_up_topics import write
 from tests.e2e.harness import blumfeld, wait_for
+from tests.e2e.mirror_sides import command, commands_of, copy, side, with_mirror
 from tests.e2e.mirroring import batches, following
-from tests.e2e.test_backup import write
-from tests.e2e.test_mirror import command, commands_of, copy, side, with_mirror
 from tools.mirror import id_search
 from tools.mirror import switch as switching
 from tools.mirror.follower import Mirror

@@ -23,8 +23,8 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.security.acls import AclFilter, AclOperation, AclResourceType, Permission
 from tests.e2e.harness import blumfeld, wait_for
+from tests.e2e.mirror_sides import command, copy, side
 from tests.e2e.mirroring import batches
-from tests.e2e.test_mirror import command, copy, side
 from tests.unit.broker.api.guards.guarded import entry
 from tools.backup.calls import BackupAdmin
 from tools.backup.folder import Folder

@@ -6,44 +6,17 @@ import shutil
 import subprocess
 import time
 from contextlib import contextmanager
-from pathlib import Path
-from urllib.error import HTTPError
 from urllib.parse import urlencode
-from urllib.request import ProxyHandler, build_opener
 
 import pytest
 import yaml
-from prometheus_client.parser import text_string_to_metric_families
 
 from blumfeld import OffsetAndMetadata, TopicPartition
 from blumfeld.sync import Admin, Producer
 from testkit.local.cluster import load
 from testkit.local.free_ports import free_ports
 from tests.e2e.harness import Cluster, blumfeld, read_all, wait_for
-
-ROOT = Path(__file__).parents[2]
-MONITORING = ROOT / "deploy" / "monitoring"
-
-
-def get(port, path):
-    """Return the status and the body; the status is None if the port is closed."""
-    try:
-        with build_opener(ProxyHandler({})).open(f"http://127.0.0.1:{port}{path}", timeout=30) as response:
-            return response.status, response.read().decode()
-    except HTTPError as error:
-        with error:
-            return error.code, error.read().decode()
-    except OSError:
-        return None, ""
-
-
-def samples(ports, path):
-    texts = [get(port, path)[1] for port in ports]
-    return [sample for text in texts for family in text_string_to_metric_families(text) for sample in family.samples]
-
-
-def total(found, name, **labels):
-    return sum(sample.value for sample in found if sample.name == name and labels.items() <= sample.labels.items())
+from tests.e2e.metrics import MONITORING, ROOT, get, samples, total
 
 
 @contextmanager

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from testkit.local.free_ports import free_ports
+from tests.e2e.shell import run
 from tests.e2e.shown_output import assert_shown
-from tests.e2e.test_testing_page import run
 
 DOCS = Path(__file__).parents[2] / "docs"
 NAMES = ("operations", "no-leader", "disk-problems", "corrupt-logs", "lost-disks", "backup", "deleted-records")

@@ -10,7 +10,7 @@ from blumfeld.sync import Admin, Producer
 from testkit.local.free_ports import free_ports
 from tests.e2e.consoles import cluster_with_console
 from tests.e2e.harness import blumfeld, wait_for
-from tests.e2e.test_monitoring import get, samples, total
+from tests.e2e.metrics import get, samples, total
 
 SINGLE_COPIES = ("offsets.topic.replication.factor", "transaction.state.log.replication.factor")
 

@@ -6,25 +6,22 @@ import signal
 import ssl
 import subprocess
 import sys
-from base64 import b64encode
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from http.client import HTTPException
 from itertools import count
 from pathlib import Path
-from urllib.error import HTTPError
-from urllib.request import Request, urlopen
 
 import pytest
 
 from blumfeld.testing import _wait_for, local_cluster
 from testkit.local.cluster import CONTROLLER_PORT_OFFSET
 from testkit.local.free_ports import free_ports
+from tests.e2e.registry_calls import BOX, call, id_for
 from tests.e2e.shown_output import assert_shown
 from tests.releases import extract
-from tests.unit.node.registry.protobuf_files import JAVA, PYTHON, SERIALIZERS, SOURCE, Box
+from tests.unit.node.registry.protobuf_files import JAVA, PYTHON, SERIALIZERS, SOURCE
 
-BOX = Box()
 #: 0.11.0, the last release without companion subjects.
 BEFORE_COMPANIONS = "f2b0ca7b"
 
@@ -39,20 +36,6 @@ def registry(servers, source=None):
             yield process, process.stdout.readline().split()[-1]
         finally:
             process.kill()
-
-
-def call(url, method="GET", login=None, tls=None, **body):
-    request = Request(
-        url, json.dumps(body).encode() if body else None, {"Content-Type": "application/json"}, method=method
-    )
-    if login:
-        request.add_header("Authorization", f"Basic {b64encode(login.encode()).decode()}")
-    try:
-        with urlopen(request, timeout=30, context=tls) as response:
-            return json.load(response)
-    except HTTPError as error:
-        with error:
-            return json.load(error)
 
 
 def register_when_listening(url, **options):
@@ -176,10 +159,6 @@ def test_a_restored_registry_goes_on_with_the_next_id(tmp_path):
             subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
         assert call(f"{new.schema_registry_url}/subjects/s/versions", "POST", schema='"long"') == {"id": 2}
         assert call(f"{new.schema_registry_url}/schemas/ids/1") == {"schema": '"int"'}
-
-
-def id_for(writer, url, subject, route=""):
-    return call(f"{url}/subjects/{subject}{route}{writer.query}", "POST", **BOX.request(writer))["id"]
 
 
 def is_read_right(writer, url, id):

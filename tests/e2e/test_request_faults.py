@@ -10,7 +10,7 @@ from confluent_kafka.admin import AdminClient
 from blumfeld import KafkaError
 from blumfeld.sync import Consumer, Producer
 from blumfeld.testing import ClusterError, local_cluster
-from tests.e2e.test_testing_page import run
+from tests.e2e.shell import run
 
 PAGE = (Path(__file__).parents[2] / "docs" / "request-faults.md").read_text()
 

@@ -23,7 +23,7 @@ from testkit.local.certificate_authority import make_certificates
 from testkit.local.free_ports import free_ports
 from tests.e2e.cutting_link import cutting_link
 from tests.e2e.harness import BLUMFELD, blumfeld, running_cluster, wait_for
-from tests.e2e.test_rest_proxy import PAGE, Proxy
+from tests.e2e.rest_proxies import PAGE, Proxy
 
 MANUAL = {"auto.commit.enable": False}
 

@@ -4,7 +4,7 @@ import re
 
 from blumfeld.sync import Producer
 from tests.e2e.harness import blumfeld, wait_for
-from tests.e2e.test_voters import served_nodes
+from tests.e2e.served_nodes import served_nodes
 
 
 def test_an_unmounted_disk_is_awaited_and_an_overridden_key_is_named(tmp_path):

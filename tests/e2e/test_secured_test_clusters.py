@@ -19,7 +19,7 @@ from blumfeld import KafkaError
 from blumfeld.sync import Admin, Consumer, Producer
 from blumfeld.testing import ClusterError, local_cluster
 from cluster.diagnostics.rate_limited_log import WARNINGS_MAX
-from tests.e2e.test_clusters_for_tests import pytest_on
+from tests.e2e.user_projects import pytest_on
 
 BLUMFELD = (sys.executable, "-m", "blumfeld")
 

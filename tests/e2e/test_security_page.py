@@ -4,8 +4,8 @@ import re
 from pathlib import Path
 
 from testkit.local.free_ports import free_ports
+from tests.e2e.shell import run
 from tests.e2e.shown_output import assert_shown
-from tests.e2e.test_testing_page import run
 
 PAGE = (Path(__file__).parents[2] / "docs" / "security.md").read_text()
 EXAMPLES = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)

@@ -18,7 +18,7 @@ from testkit.local.free_ports import free_ports
 from tests.chaos.disks import Disk
 from tests.chaos.machine import CommandFailed
 from tests.e2e.harness import BLUMFELD, blumfeld, read_all, wait_for
-from tests.e2e.test_monitoring import get
+from tests.e2e.metrics import get
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs /proc and several loopback addresses")
 

@@ -26,8 +26,8 @@ from cluster.wire.messages.topics import CreatableTopic, CreateTopicsRequest
 from tests.e2e.harness import read_all, wait_for
 from tests.e2e.processes import roles
 from tests.e2e.raw import Raw, batch
+from tests.e2e.served_nodes import served_nodes
 from tests.e2e.slow_links import HOST, RELAY_HOST, SlowLinks
-from tests.e2e.test_voters import served_nodes
 from tests.unit.cluster.net.node_certificates import files_of, key_file, trust_file
 
 IDS = (1, 2, 3)

@@ -4,9 +4,9 @@ import re
 import shutil
 from pathlib import Path
 
+from tests.e2e.format5_topics import IN_STORE, ON_DISK
 from tests.e2e.harness import blumfeld, running_cluster, wait_for
 from tests.e2e.stored import append, read, run_command, stored_cluster
-from tests.e2e.test_format5 import IN_STORE, ON_DISK
 
 STORE = Path(__file__).parent / "format5/lab/store"
 

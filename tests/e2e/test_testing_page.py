@@ -1,8 +1,6 @@
 """Every example in docs/testing.md, docs/ci.md and docs/concepts.md runs as written."""
 
-import os
 import re
-import subprocess
 import sys
 from pathlib import Path
 
@@ -11,6 +9,7 @@ import pytest
 from cluster.config.keys import BROKER_KEYS
 from testkit.local.free_ports import free_ports
 from testkit.temporary.defaults import TEST_SETTINGS
+from tests.e2e.shell import run
 from tests.e2e.shown_output import assert_shown
 
 ROOT = Path(__file__).parents[2]
@@ -20,17 +19,6 @@ OPENING, _, SECTIONS = PAGE.partition("\n## ")
 
 def examples(language, page=PAGE):
     return re.findall(rf"```{language}\n(.*?)```", page, re.DOTALL)
-
-
-def run(directory, *command, **variables):
-    found = {**os.environ, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}", **variables}
-    # Do not inherit this test run's settings.
-    found = {name: value for name, value in found.items() if not name.startswith(("PYTEST", "PYTHON"))}
-    done = subprocess.run(
-        command, cwd=directory, env=found, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=120
-    )
-    assert done.returncode == 0, done.stdout
-    return done.stdout
 
 
 def test_the_first_example_prints_what_the_page_shows(tmp_path):

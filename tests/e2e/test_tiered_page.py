@@ -10,7 +10,7 @@ from cluster.host.stores import open_bucket
 from cluster.seams import StoreError
 from testkit.local.free_ports import free_ports
 from tests.e2e.harness import blumfeld, wait_for
-from tests.e2e.test_testing_page import run
+from tests.e2e.shell import run
 from tools.backup.bucket_contents import find_cluster, read_contents
 from tools.backup.manifest import BackupError
 from tools.backup.progress import Progress

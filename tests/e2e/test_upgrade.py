@@ -20,8 +20,8 @@ from tests.e2e import replay
 from tests.e2e.harness import Load, blumfeld, wait_for, write_in_a_transaction
 from tests.e2e.journals import journal_of_configs, random_journal
 from tests.e2e.secured import lay_out
-from tests.e2e.test_testing_page import run
-from tests.e2e.test_voters import served_nodes
+from tests.e2e.served_nodes import served_nodes
+from tests.e2e.shell import run
 from tests.releases import LAST_RELEASE, OLD_CODE_MARK, extract
 
 #: The last release with earlier rules of the controllers, and whose brokers do not exchange their settings.

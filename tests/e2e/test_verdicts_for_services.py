@@ -21,8 +21,8 @@ import pytest
 from testkit.local.free_ports import free_ports
 from testkit.proxy.sink_relay import SinkFault, SinkRelay
 from testkit.proxy.sink_requests import Effect
-from tests.e2e.test_testing_page import run
-from tests.unit.testkit.proxy.test_postgresql import execute, message, prepare, query
+from tests.e2e.shell import run
+from tests.unit.testkit.proxy.postgresql_messages import execute, message, prepare, query
 
 PROGRAM = f"python {shlex.quote(str(Path(__file__).with_name('services.py')))}"
 #: Debian keeps the server's programs out of PATH.

@@ -8,8 +8,8 @@ from blumfeld.sync import Admin
 from client.admin.admin import NewTopic
 from client.offsets import OffsetAndMetadata
 from cluster.ids import TopicPartition
+from tests.e2e.backed_up_topics import bounds, read, write
 from tests.e2e.harness import blumfeld, running_cluster
-from tests.e2e.test_backup import bounds, read, write
 from tests.interop.apache_kafka import running_kafka
 
 TOPICS = {"codecs": 2, "large": 1, "transactions": 1}

@@ -3,12 +3,10 @@ topics from Apache Kafka and back.
 """
 
 import json
-import subprocess
 import time
 import urllib.error
 import urllib.request
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -21,11 +19,11 @@ from testkit.local.free_ports import free_ports
 from tests.e2e.harness import Cluster, running_cluster, wait_for
 from tests.interop.apache_kafka import running_kafka
 from tests.interop.committed import committed_consumer
-from tests.interop.jvm import JAVA, KAFKA
+from tests.interop.java_programs import WAIT_TIMEOUT_S, program
+from tests.interop.jvm import KAFKA
 from tests.interop.programs import Java
 from tests.interop.runs import need
 
-WAIT_TIMEOUT_S = 180.0
 LINES = 3000
 SETTINGS = {"min.insync.replicas": "2", "group.initial.rebalance.delay.ms": "100"}
 
@@ -41,18 +39,6 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 def write_properties(path: Path, settings: dict[str, object]) -> Path:
     path.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
     return path
-
-
-@contextmanager
-def program(directory: Path, name: str, *arguments: str) -> Iterator[subprocess.Popen[bytes]]:
-    """Run a Java program until the block ends or kills it."""
-    with (directory / f"{name}.log").open("ab") as log:
-        process = subprocess.Popen([*JAVA, *arguments], stdout=log, stderr=log, cwd=directory)
-    try:
-        yield process
-    finally:
-        process.kill()
-        process.wait()
 
 
 class Worker:

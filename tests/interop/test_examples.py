@@ -8,11 +8,11 @@ import pytest
 
 from testkit.local.free_ports import free_ports
 from tests.e2e.harness import blumfeld, wait_for
-from tests.e2e.test_testing_page import run
+from tests.e2e.shell import run
+from tests.interop.java_programs import WAIT_TIMEOUT_S, program
 from tests.interop.jvm import JAVA, TOOLS
 from tests.interop.programs import Java
 from tests.interop.runs import need
-from tests.interop.test_connect import WAIT_TIMEOUT_S, program
 
 EXAMPLES = Path(__file__).parents[2] / "examples"
 #: With the flags of install.sh, Go finds the libraries in its cache.

@@ -9,7 +9,7 @@ from tests.e2e.harness import running_cluster
 from tests.interop.jvm import JAVA, KAFKA, NEWEST_KAFKA
 from tests.interop.programs import Java, missing_folder
 from tests.interop.runs import need
-from tests.interop.test_streams import PARTITIONS, Counts, create_topics, feed
+from tests.interop.streams_workers import PARTITIONS, Counts, create_topics, feed
 
 #: The last class path counts.
 NEWEST_JAVA = (*JAVA, "-cp", f"{NEWEST_KAFKA}/*:{KAFKA}/classes")

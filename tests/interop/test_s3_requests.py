@@ -11,7 +11,7 @@ import pytest
 from cluster.config.store import parse_store_url
 from cluster.host.cloud_store import CloudStore
 from cluster.seams import StoreError
-from tests.unit.client.security.test_tls import AUTHORITY, server
+from tests.unit.client.security.tls_server import AUTHORITY, server
 
 KEYS = ("id-of-the-test", "secret-of-the-test")
 ERROR = b"<Error><Code>InvalidRequest</Code><Message>id-of-the-test must send a checksum</Message></Error>"

@@ -31,7 +31,8 @@ from cluster.wire.messages.transactions import InitProducerIdRequest
 from tests.e2e.harness import running_cluster
 from tests.interop.apache_kafka import running_kafka
 from tests.interop.same_requests import Recorder, differences
-from tests.interop.test_same_responses import SETTINGS
+from tests.interop.twin_settings import SETTINGS
+from tests.unit.broker.api.guards.guarded import codes
 from tests.unit.broker.api.guards.requests import (
     ALL,
     GROUP,
@@ -45,7 +46,6 @@ from tests.unit.broker.api.guards.requests import (
     WRITE,
     sample_requests,
 )
-from tests.unit.broker.api.guards.test_guards import codes
 
 ADMINISTRATOR = "127.0.0.1"
 #: The source address of each user.

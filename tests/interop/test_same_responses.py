@@ -14,22 +14,7 @@ from tests.interop.absent_scenarios import absent_values
 from tests.interop.apache_kafka import running_kafka
 from tests.interop.core_scenarios import SCENARIOS
 from tests.interop.same_requests import Recorder, differences
-
-#: The settings of both clusters.
-SETTINGS = {
-    **share_scenarios.SETTINGS,
-    "offsets.topic.num.partitions": "5",
-    "offsets.topic.replication.factor": "1",
-    "transaction.state.log.num.partitions": "5",
-    "transaction.state.log.replication.factor": "1",
-    "transaction.state.log.min.isr": "1",
-    "group.initial.rebalance.delay.ms": "0",
-    "group.consumer.heartbeat.interval.ms": "500",
-    "group.consumer.min.heartbeat.interval.ms": "500",
-    "group.consumer.assignment.interval.ms": "0",
-    "group.streams.assignment.interval.ms": "0",
-    "group.streams.initial.rebalance.delay.ms": "0",
-}
+from tests.interop.twin_settings import SETTINGS
 
 #: A pattern for the scenario, request and response field -> the reason for the difference.
 KNOWN_DIFFERENCES = {

@@ -28,22 +28,10 @@ from cluster.wire.messages.topics import (
 from tests.e2e.harness import running_cluster, wait_for
 from tests.interop.apache_kafka import running_kafka
 from tests.interop.core_scenarios import SET, TOPIC
-from tests.interop.jvm import TOOLS
 from tests.interop.programs import missing_folder
 from tests.interop.same_requests import Recorder, differences
+from tests.interop.tier_settings import KAFKA_SETTINGS, SETTINGS, STORE_JARS
 
-STORE_JARS = TOOLS / "kafka-tiered"
-SETTINGS = {"remote.log.manager.task.interval.ms": "200", "log.retention.check.interval.ms": "200"}
-KAFKA_SETTINGS = SETTINGS | {
-    "remote.log.storage.system.enable": "true",
-    "remote.log.storage.manager.class.name": "org.apache.kafka.server.log.remote.storage.LocalTieredStorage",
-    "remote.log.storage.manager.class.path": f"{STORE_JARS}/*",
-    "remote.log.metadata.manager.listener.name": "PLAINTEXT",
-    "rlmm.config.remote.log.metadata.topic.replication.factor": "1",
-    "rlmm.config.remote.log.metadata.topic.min.isr": "1",
-    "rlmm.config.remote.log.metadata.topic.num.partitions": "1",
-    "log.initial.task.delay.ms": "100",
-}
 #: A pattern for the scenario, request and response field -> the reason for the difference.
 KNOWN_DIFFERENCES = {
     r"offsets: (all evicted|deleted below \d+): -3 .* -1 in Kafka": "the largest timestamp is found in the store too",

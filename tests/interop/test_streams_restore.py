@@ -16,7 +16,7 @@ from cluster.bucket.points import parse_point
 from tests.e2e.harness import blumfeld, running_cluster, signal_node, wait_for
 from tests.interop.programs import Java
 from tests.interop.runs import need
-from tests.interop.test_streams import PARTITIONS, SETTINGS, WAIT_TIMEOUT_S, Counts, feed, workers
+from tests.interop.streams_workers import PARTITIONS, SETTINGS, WAIT_TIMEOUT_S, Counts, feed, workers
 
 WORDS = [f"word{number}" for number in range(20)]
 

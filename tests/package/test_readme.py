@@ -7,7 +7,7 @@ import re
 import shutil
 import sys
 
-from tests.package.test_installed import ROOT, run
+from tests.package.commands import ROOT, run
 
 BLOCKS = re.findall(r"```\w*\n(.*?)```", (ROOT / "README.md").read_text(), re.DOTALL)
 

@@ -13,7 +13,7 @@ from cluster.errors import KafkaError
 from cluster.ids import Endpoint, TopicPartition
 from tests.guarantees.rows import started
 from tests.sim.differing_inputs import DAY_MS
-from tests.sim.test_guarantees import Site
+from tests.sim.site import Site
 
 KEY = TopicPartition("t", 0)
 PORT = 9094

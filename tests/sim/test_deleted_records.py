@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 from client.admin.cluster import ElectionType
-from tests.sim.test_tiered_changes import limit_disks
 from tests.sim.tiered_cluster import T0, TieredCluster, simulated, values
+from tests.sim.tiered_steps import limit_disks
 from tests.unit.broker.log.logs import records_of
 
 

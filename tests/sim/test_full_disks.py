@@ -9,15 +9,13 @@ import pytest
 
 from client.admin.admin import HIGH_WATERMARK, NewTopic
 from client.admin.cluster import ElectionType
-from client.consumer.consumer import Consumer
 from client.producer.producer import Producer
-from cluster.ids import TopicPartition
 from cluster.metadata.releases import CURRENT, V0_8
 from controller import brokers
 from tests.guarantees.rows import NODES, started
-from tests.sim.test_guarantees import Site
+from tests.sim.site import Site
+from tests.sim.small_disks import KEY, latest_values, small_disks
 
-KEY = TopicPartition("t", 0)
 RECORDS = 5
 
 
@@ -181,22 +179,6 @@ async def overwrite(site, rounds, keys, *, first_key=0, topic=KEY.topic):
             for each in deliveries:
                 await each
     return latest
-
-
-async def latest_values(site, key=KEY):
-    async with site.client(Consumer, auto_offset_reset="earliest") as consumer:
-        consumer.assign([key])
-        end_offset, latest = (await consumer.end_offsets([key]))[key], {}
-        while await consumer.position(key) < end_offset:
-            latest |= {each.key: each.value for each in await consumer.poll(100)}
-    return latest
-
-
-def small_disks(size_bytes, settings=()):
-    site = Site(seed=2, settings=settings)
-    for machine in site.world.machines.values():
-        machine.media["broker"].health.capacity, machine.disk_trouble_until_s = size_bytes, math.inf
-    return site
 
 
 async def create_compacted(site, name=KEY.topic):

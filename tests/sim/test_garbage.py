@@ -17,7 +17,7 @@ from cluster.ids import TopicPartition
 from cluster.metadata.topic_names import TRANSACTION_STATE
 from tests.sim.disk import Folder, Inode, SimDisk
 from tests.sim.scenario import TIERING_PROPERTIES
-from tests.sim.test_full_disks import KEY, latest_values, small_disks
+from tests.sim.small_disks import KEY, latest_values, small_disks
 
 MIB = 2**20
 VALUE = bytes(50_000)

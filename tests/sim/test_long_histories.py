@@ -9,9 +9,8 @@ from client.producer.producer import Producer
 from cluster.bucket import names
 from cluster.bucket.bucket import Bucket
 from cluster.metadata.releases import CURRENT, V0_7
-from tests.sim.test_store_faults import lose
-from tests.sim.test_tiered_changes import garbage
 from tests.sim.tiered_cluster import T0, TieredCluster, simulated, values
+from tests.sim.tiered_steps import garbage, lose
 from tools.backup import bucket_check
 from tools.backup.bucket_contents import find_cluster, read_contents
 from tools.backup.progress import Progress

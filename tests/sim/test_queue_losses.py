@@ -13,7 +13,7 @@ from client.share.consumer import ShareConsumer
 from cluster.ids import TopicPartition
 from cluster.metadata.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE
 from cluster.records.batch import iterate_batches
-from tests.sim.test_guarantees import Site
+from tests.sim.site import Site
 
 #: The only broker that has each log.
 BROKERS = {"t": 1, CONSUMER_OFFSETS: 2, SHARE_GROUP_STATE: 3}

@@ -12,9 +12,8 @@ from cluster.bucket.bucket import Bucket
 from cluster.bucket.manifest import RemoteManifest
 from cluster.ids import TopicPartition
 from tests.sim.backups import restore_folder
-from tests.sim.test_restore_points import COMPACTED, COPYING, lost_after, next_point
-from tests.sim.test_tiered_changes import restore
 from tests.sim.tiered_cluster import T0, TieredCluster, values
+from tests.sim.tiered_steps import COMPACTED, COPYING, lost_after, next_point, restore
 from tests.sim.tiering import newest_point
 from tools.backup.backup import back_up
 from tools.backup.bucket_contents import RestoreMode, find_cluster, read_contents

@@ -18,9 +18,8 @@ from cluster.records.record import ControlType, read_end_txn_marker
 from tests.sim.restores import restore_job
 from tests.sim.store import StoreWeather
 from tests.sim.stored_job import run_job
-from tests.sim.test_store_faults import REFUSAL, lose, restart_all
-from tests.sim.test_tiered_changes import restore
 from tests.sim.tiered_cluster import T0, TieredCluster, value, values
+from tests.sim.tiered_steps import COMPACTED, COPYING, REFUSAL, lose, lost_after, next_point, restart_all, restore
 from tests.sim.tiering import newest_point
 from tools.backup.bucket_check import find_losses
 from tools.backup.bucket_contents import RestoreMode, find_cluster, read_contents
@@ -29,20 +28,6 @@ from tools.backup.manifest import BackupError
 from tools.backup.progress import Progress
 from tools.backup.survey import LogSurvey
 
-COPYING = {
-    "blumfeld.remote.copied.topics": "t,job-*",
-    "blumfeld.remote.upload.max.lag.ms": "1000",
-    "log.segment.delete.delay.ms": "0",
-    "log.cleaner.backoff.ms": "200",
-}
-COMPACTED = {"remote_storage_enable": False, "cleanup_policy": "compact", "min_cleanable_dirty_ratio": 0}
-
-
-def lost_after(story, properties=COPYING):
-    old = TieredCluster(properties)
-    old.run(story)
-    return old.store.objects
-
 
 def restored(objects, check, mode=RestoreMode.ALL_RECORDS):
     async def story(lab):
@@ -50,11 +35,6 @@ def restored(objects, check, mode=RestoreMode.ALL_RECORDS):
         await check(lab)
 
     TieredCluster(seed=3, objects=dict(objects)).run(story)
-
-
-async def next_point(lab):
-    now_ms = lab.clock.wall_ms()
-    await lab.until(lambda: newest_point(lab.store.objects).taken_ms > now_ms)
 
 
 def copied_bytes(lab):

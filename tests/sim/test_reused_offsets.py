@@ -11,7 +11,7 @@ from client.offsets import OffsetAndMetadata
 from client.producer.producer import Producer
 from client.share.consumer import ShareConsumer
 from cluster.ids import TopicPartition
-from tests.sim.test_guarantees import T0, Site
+from tests.sim.site import T0, Site
 
 KEPT = TopicPartition("kept", 0)
 

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from tests.guarantees.rows import NODES, started
-from tests.sim.test_guarantees import Site
+from tests.sim.site import Site
 
 
 @pytest.mark.parametrize("failing", ["nodes", "brokers"])

@@ -12,14 +12,8 @@ from cluster.bucket import names
 from cluster.bucket.documents import frame, unframe
 from cluster.ids import TopicPartition
 from cluster.seams import StoreError
-from tests.sim.test_tiered_changes import garbage, limit_disks, lost_cluster, restore
 from tests.sim.tiered_cluster import T0, TieredCluster, simulated, values
-
-REFUSAL = "not the store that has the cluster's records"
-
-
-def lose(lab, part):
-    return {name: lab.store.objects.pop(name) for name in lab.objects(part)}
+from tests.sim.tiered_steps import REFUSAL, garbage, limit_disks, lose, lost_cluster, restart_all, restore
 
 
 async def fill(lab, **configs):
@@ -27,20 +21,6 @@ async def fill(lab, **configs):
     await lab.write(range(30))
     await lab.evicted()
     await asyncio.sleep(2)
-
-
-async def restart_all(lab, meanwhile=lambda: None):
-    machines = lab.world.machines.values()
-    for role in ("broker", "controller"):
-        for machine in machines:
-            machine.held_down.add(role)
-            await lab.world.stop_role(machine, role)
-    meanwhile()
-    for machine in machines:
-        machine.held_down.clear()
-        for role in ("controller", "broker"):
-            lab.world.start_role(machine, role)
-    await asyncio.sleep(10)
 
 
 @pytest.mark.parametrize("other", ["empty", "with another mark", "empty, after release 0.6.0"])

@@ -23,11 +23,10 @@ from cluster.metadata import exports
 from cluster.metadata.store_history import GIVE_UP, GIVEN_UP, OTHER_HISTORY, STEP_PREFIX, recorded_steps
 from cluster.security.acls import AclOperation, AclResourceType
 from cluster.wire.messages.configs import AlterableConfig, AlterConfigsRequest, AlterConfigsResource
+from tests.sim.site import sync
 from tests.sim.store import StoreWeather
-from tests.sim.test_guarantees import sync
-from tests.sim.test_restore_points import COMPACTED, COPYING, next_point
-from tests.sim.test_tiered_changes import restore
 from tests.sim.tiered_cluster import T0, TieredCluster
+from tests.sim.tiered_steps import COMPACTED, COPYING, next_point, restore
 from tests.unit.broker.api.guards.guarded import entry
 from tools.backup.manifest import BackupError
 

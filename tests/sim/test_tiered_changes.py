@@ -7,7 +7,6 @@ import pytest
 
 from broker.tiering import state_export
 from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceType
-from client.offsets import OffsetAndMetadata
 from cluster.bucket.bucket import Bucket
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
@@ -17,23 +16,15 @@ from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, 
 from tests.sim.clients import NAMES_ONLY
 from tests.sim.store import SimStore, StoreWeather
 from tests.sim.tiered_cluster import T0, TIERED, TieredCluster, simulated, value, values
-from tests.sim.tiering import needed_by
-from tools.backup.bucket_contents import RestoreMode, find_cluster, read_contents
-from tools.backup.bucket_restore import BucketRestore
+from tests.sim.tiered_steps import garbage, limit_disks, lost_cluster, restore
+from tools.backup.bucket_contents import find_cluster
 from tools.backup.manifest import BackupError
-from tools.backup.progress import Progress
-from tools.backup.restore import RestoreOptions
 
 NO_STORE = {"blumfeld.remote.storage.url": ""}
 
 
 async def start_offset(lab):
     return (await lab.lookup(list_offsets.EARLIEST)).offset
-
-
-def garbage(lab):
-    needed = (lab.state().remote.uploaded.manifest, *needed_by(lab.store.objects, lab.state().remote))
-    return [name for name in lab.objects() if not name.startswith(needed)]
 
 
 # Elections and disks.
@@ -414,12 +405,6 @@ async def test_a_nearly_full_disk_evicts_only_what_it_can_verify_in_the_store(la
     assert await lab.read() == values(range(50))
 
 
-def limit_disks(lab, free_bytes):
-    for machine in lab.world.machines.values():
-        machine.running["broker"].disk.free_bytes = lambda: free_bytes
-        machine.running["broker"].disk.size_bytes = lambda: 2**30
-
-
 @pytest.mark.parametrize("is_full", [False, True])
 def test_a_disk_without_space_does_not_wait_for_a_segment_to_fill(is_full):
     async def story(lab):
@@ -442,40 +427,6 @@ def test_a_disk_without_space_does_not_wait_for_a_segment_to_fill(is_full):
 
 
 # Restoring.
-
-
-async def restore(lab, mode=RestoreMode.ALL_RECORDS, **options):
-    bucket = Bucket(lab.store, "s3://simulated", 1000)
-    contents = await read_contents(bucket, await find_cluster(bucket, None), Progress(), mode)
-    work = BucketRestore(lab.admin, bucket, contents, RestoreOptions(**options), Progress())
-    await work.prepare()
-    await work.write()
-    return contents
-
-
-def lost_cluster():
-    """Return the objects of a cluster whose last ten records were not uploaded."""
-
-    async def story(lab):
-        await lab.create(partitions=2, max_message_bytes=4321, retention_ms=10**9)
-        await lab.admin.create_topic(NewTopic(name="inherits", partitions=1, configs={"remote.storage.enable": "true"}))
-        await lab.create("plain", remote_storage_enable=False)
-        await lab.create("_schemas", remote_storage_enable=False, cleanup_policy="compact")
-        await lab.write(range(3), TopicPartition("_schemas", 0))
-        await lab.write(range(20))
-        await lab.fail_over()
-        await lab.write(range(20, 30))
-        await lab.delete_before(3)
-        await lab.evicted()
-        await lab.alter(remote_log_copy_disable=True, local_retention_ms=-2)
-        await lab.write(range(30, 40))
-        await lab.admin.alter_group_offsets("behind", {T0: OffsetAndMetadata(12, "note")})
-        await lab.admin.alter_group_offsets("ahead", {T0: OffsetAndMetadata(38)})
-        await asyncio.sleep(3)
-
-    old = TieredCluster({"blumfeld.remote.upload.max.lag.ms": "1000", "log.retention.ms": "-1"})
-    old.run(story)
-    return old.store.objects
 
 
 def test_a_new_cluster_gets_topics_offsets_and_schemas_without_downloading_or_changing_anything():

@@ -14,9 +14,9 @@ from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode, KafkaError
 from cluster.storage import DELETED_SEGMENTS
 from cluster.wire.messages.topics import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
-from tests.sim.test_tiered_changes import limit_disks
-from tests.sim.test_wrong_clock import shift_clocks
 from tests.sim.tiered_cluster import T0, TieredCluster, simulated, value, values
+from tests.sim.tiered_steps import limit_disks
+from tests.sim.wrong_clocks import shift_clocks
 from tools.backup.calls import BackupAdmin
 from tools.reports.removals import RemovalAdmin
 

@@ -8,21 +8,10 @@ import pytest
 from client.offsets import OffsetAndMetadata
 from client.producer.producer import Producer
 from cluster.ids import TopicPartition
-from tests.sim.differing_inputs import DAY_MS, set_clock
-from tests.sim.test_tiered_changes import limit_disks
+from tests.sim.differing_inputs import DAY_MS
 from tests.sim.tiered_cluster import T0, TieredCluster, simulated, value, values
-
-
-async def shift_clocks(lab, nodes, days):
-    """Let some clocks be wrong during several checks of retention and compaction."""
-    for skew_ms in (days * DAY_MS, 0):
-        set_clocks(lab, nodes, skew_ms)
-        await asyncio.sleep(4)
-
-
-def set_clocks(lab, nodes, skew_ms):
-    for node in nodes:
-        set_clock(lab.world.machines[node], skew_ms)
+from tests.sim.tiered_steps import limit_disks
+from tests.sim.wrong_clocks import set_clocks, shift_clocks
 
 
 @pytest.mark.parametrize("is_nearly_full", [False, True])

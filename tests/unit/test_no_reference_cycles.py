@@ -26,7 +26,7 @@ from tests.fakes.clocks import ManualClock
 from tests.fakes.open_net import open_net
 from tests.unit.broker.api.rig import turn
 from tests.unit.broker.network.wire_rig import Client, heartbeat
-from tests.unit.broker.replication.test_streams import leader_streams
+from tests.unit.broker.replication.managers import leader_streams
 
 
 async def a_client_with_a_quota_disconnects():

@@ -11,9 +11,9 @@ from cluster.diagnostics import invariants
 from cluster.metadata.commands import CommandEnvelope, FenceBroker
 from cluster.metadata.image import PartitionImage
 from cluster.metadata.serde import codec
-from tests.unit.broker.coordinator.transactions.test_shard import PARTITIONS, ShardRig
-from tests.unit.broker.replication.test_partition import image, leader
-from tests.unit.broker.share.test_window import ACCEPT, acknowledge, acquire, window_of
+from tests.unit.broker.coordinator.transactions.rig import PARTITIONS, ShardRig
+from tests.unit.broker.replication.rig import image, leader
+from tests.unit.broker.share.windows import ACCEPT, acknowledge, acquire, window_of
 from tests.unit.controller.world import World
 
 

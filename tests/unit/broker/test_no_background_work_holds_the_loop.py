@@ -31,9 +31,9 @@ from tests.fakes.virtual_loop import run
 from tests.fakes.work import longest_turn
 from tests.unit.broker.api.rig import cluster_image, partition_image
 from tests.unit.broker.coordinator.runtime_rig import Rig, commit_of, fetch_of, offset_of
-from tests.unit.broker.coordinator.transactions.test_shard import FakeMarkerSender
+from tests.unit.broker.coordinator.transactions.rig import FakeMarkerSender
 from tests.unit.broker.log.logs import idempotent
-from tests.unit.broker.maintenance.test_log_maintenance import TOPIC_ID, House
+from tests.unit.broker.maintenance.maintained_broker import TOPIC_ID, House
 from tests.unit.broker.network.wire_rig import on_loop
 
 STEP, SMALL, LARGE = 20, 60, 240

@@ -6,35 +6,19 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from client.admin.cluster import ClusterDescription, DamagedOffsets, LogDir
+from client.admin.cluster import DamagedOffsets, LogDir
 from client.admin.health import Health
 from client.admin.quorum import QuorumDescription, Voter
-from client.network.metadata import Broker, PartitionMetadata, TopicMetadata
 from cluster.errors import ErrorCode, KafkaError
-from cluster.ids import ZERO_UUID, Endpoint, TopicPartition
+from cluster.ids import TopicPartition
 from cluster.wire.messages.cluster_admin import DESCRIBE_CLUSTER, UNREGISTER_BROKER
 from cluster.wire.messages.configs import INCREMENTAL_ALTER_CONFIGS, IncrementalAlterConfigsResponse
 from cluster.wire.messages.log_dirs import DESCRIBE_LOG_DIRS, DescribeLogDirsResponse, DescribeLogDirsResult
 from cluster.wire.messages.metadata import METADATA
 from cluster.wire.messages.quorum import DESCRIBE_QUORUM, DescribeQuorumResponse
+from tests.unit.cli.cluster_states import health
 from tests.unit.cli.conftest import Run
 from tests.unit.client.fake_cluster import FakeCluster, answer_describe_quorum, answer_metadata
-
-
-def health(
-    leader: int = 1, isr: tuple[int, ...] = (1, 2), needed: int = 1, free_bytes: int = 10**9, **log_dir
-) -> Health:
-    partition = PartitionMetadata(
-        partition=0, leader_id=leader, leader_epoch=0, replicas=(1, 2), isr=isr, offline_replicas=(), error_code=0
-    )
-    brokers = tuple(Broker(node_id, Endpoint("h", node_id)) for node_id in (1, 2))
-    return Health(
-        cluster=ClusterDescription(cluster_id="c", controller_id=1, brokers=brokers),
-        quorum=QuorumDescription(leader_id=1, voters=(Voter(node_id=1, silent_ms=0, behind_ms=0),)),
-        topics=[TopicMetadata(name="t", topic_id=ZERO_UUID, is_internal=False, partitions={0: partition})],
-        log_dirs={1: [LogDir(path="/d", error=None, total_bytes=-1, usable_bytes=free_bytes, replicas={}, **log_dir)]},
-        min_insync={"t": needed},
-    )
 
 
 @pytest.mark.parametrize(

@@ -6,9 +6,9 @@ import pytest
 
 from cli.records import deleted_topics
 from cluster.errors import ErrorCode
-from cluster.records.record import Headers, NewRecord, build_batch
 from cluster.wire.messages.fetch import FETCH, FetchRequest, FetchResponse
 from cluster.wire.messages.list_offsets import LIST_OFFSETS
+from tests.unit.cli.cluster_states import put
 from tests.unit.cli.conftest import Run
 from tests.unit.client.fake_cluster import FakeBroker, FakeCluster, FakeTopic, answer_list_offsets
 
@@ -22,12 +22,6 @@ def add_topic_with_records(fake: FakeCluster) -> FakeTopic:
         put(topic, 0, f"k{number}", f"v{number}")
     put(topic, 1, "other", "w0")
     return topic
-
-
-def put(topic: FakeTopic, partition: int, key: str, value: str | None, headers: Headers = ()) -> None:
-    log = topic.logs[partition]
-    encoded = None if value is None else value.encode()
-    log.append(build_batch([NewRecord(key.encode(), encoded, 1000 + log.end, headers)]))
 
 
 def test_all_records_are_printed_one_value_per_line(fake: FakeCluster, run: Run) -> None:

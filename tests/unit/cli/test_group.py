@@ -12,7 +12,7 @@ from client.offsets import OffsetAndMetadata
 from cluster.ids import TopicPartition
 from cluster.wire.messages import streams_groups as streams
 from tests.unit.cli.conftest import Run
-from tests.unit.client.consumer.test_consumer import fill
+from tests.unit.client.consumer.rig import fill
 from tests.unit.client.fake_cluster import FakeCluster
 from tests.unit.client.fake_groups import FakeGroup
 

@@ -13,7 +13,7 @@ from cluster.records.record import decode_records
 from cluster.wire.messages.produce import PRODUCE, ProduceRequest, ProduceResponse
 from tests.unit.cli.conftest import Run
 from tests.unit.client.fake_cluster import FakeBroker, FakeCluster
-from tests.unit.client.producer.test_producer import refusal
+from tests.unit.client.producer.rig import refusal
 
 
 def test_every_line_is_a_record_and_the_acknowledged_ones_are_counted(fake: FakeCluster, run: Run) -> None:

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 from cli.records import results, run_consume
 from cluster.records.record import ControlType, EndTxnMarker, NewRecord, build_batch, build_end_txn_marker
-from tests.unit.cli.test_consume import put
+from tests.unit.cli.cluster_states import put
 from tools.search import counts, time_range
 
 ALL = ("--until", "end")

@@ -14,7 +14,7 @@ from cluster.wire.messages.transactions import ProducerState
 from tests.unit.cli.conftest import Run
 from tests.unit.client.fake_cluster import FakeCluster, answer_produce
 from tests.unit.client.fake_transactions import FakeTransaction
-from tests.unit.client.producer.test_producer import refusal, values
+from tests.unit.client.producer.rig import refusal, values
 
 ORDERS = TopicPartition("orders", 0)
 

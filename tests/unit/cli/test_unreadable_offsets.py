@@ -16,7 +16,7 @@ from cluster.wire.messages.log_dirs import (
     DescribeLogDirsResponse,
     DescribeLogDirsResult,
 )
-from tests.unit.cli.test_cluster import health
+from tests.unit.cli.cluster_states import health
 
 
 @pytest.fixture

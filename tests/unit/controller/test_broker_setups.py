@@ -10,13 +10,11 @@ from broker.maintenance.setup_notices import SetupNotices
 from broker.metadata.setup import setup_of
 from cluster.config.keys import BROKER_KEYS, CLUSTER_DEFAULTS, EPHEMERAL_LOG_DIR
 from cluster.config.properties import BrokerProperties
-from cluster.metadata.commands import ConfigChange, ConfigChanges, ConfigOperation, IncrementalAlterConfigs
-from cluster.metadata.records import NO_LEADER, ResourceType
+from cluster.metadata.records import NO_LEADER
 from cluster.metadata.releases import V0_9, V0_10
-from tests.unit.controller.test_unclean_elections import election
+from tests.unit.controller.commands import MIN_ISR, UNCLEAN, alter, election
 from tests.unit.controller.world import World, registration
 
-MIN_ISR, UNCLEAN = "min.insync.replicas", "unclean.leader.election.enable"
 PASSING = {CLUSTER_DEFAULTS: ",".join(BROKER_KEYS[CLUSTER_DEFAULTS].choices)}
 VOLUME, NO_VOLUME = {}, {EPHEMERAL_LOG_DIR: "true"}
 EMPTY = (-1, 0)
@@ -50,12 +48,6 @@ def leader_without_operator(world, ends):
 
 def log_of(world, file, broker=1):
     return "\n".join(SetupNotices(broker, BrokerProperties.of(file)).for_log(world.image))
-
-
-def alter(world, key, value, name=""):
-    change = ConfigChange(key=key, operation=ConfigOperation.SET if value else ConfigOperation.DELETE, value=value)
-    resource = ConfigChanges(resource_type=ResourceType.BROKER, resource_name=name, changes=(change,))
-    assert not world.do(IncrementalAlterConfigs(resources=(resource,))).resources[0].error_code
 
 
 @pytest.mark.parametrize("files", [each for size in (1, 2, 3) for each in product((VOLUME, NO_VOLUME), repeat=size)])

@@ -10,7 +10,7 @@ from cluster.wire.headers import decode_response, encode_request
 from cluster.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from cluster.wire.messages.cluster_admin import DESCRIBE_CLUSTER, DescribeClusterRequest, DescribeClusterResponse
 from controller.kafka_clients import KafkaClientRefusal
-from tests.unit.cluster.net.test_http2 import Wire
+from tests.unit.cluster.net.buffered_wire import Wire
 
 
 def exchange(*pieces):

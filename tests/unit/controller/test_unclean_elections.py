@@ -7,15 +7,14 @@ from types import SimpleNamespace
 import pytest
 
 from cluster.errors import ErrorCode
-from cluster.ids import TopicPartition
-from cluster.metadata.commands import BeginControlledShutdown, ElectionType, ElectLeaders
-from cluster.metadata.log_ends import BrokerLogs, LogEnd, LogReport
+from cluster.metadata.commands import BeginControlledShutdown
 from cluster.metadata.records import NO_LEADER
 from cluster.metadata.releases import CURRENT, V0_3, V0_7
 from cluster.timeouts import START_MS
 from controller.unclean_elections import MISSING_REPLICAS_WAIT_MS, UncleanElections
 from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
+from tests.unit.controller.commands import election
 from tests.unit.controller.world import World, registration
 
 
@@ -29,25 +28,6 @@ def leaderless_world(rules=CURRENT.rules, level=V0_3.level, stopping=(), **confi
         world.do(BeginControlledShutdown(broker_id=broker, broker_epoch=world.epoch(broker)))
     world.fence(1)
     return world
-
-
-def log_end(last_epoch, end_offset, high_watermark=0, previous=(0, 0)):
-    ends = {"end_offset": end_offset, "previous_end_offset": previous[1], "high_watermark": high_watermark}
-    return LogEnd(last_epoch=last_epoch, previous_epoch=previous[0], **ends)
-
-
-def election(world, ends):
-    report = {"topic_id": world.image.topic("t").topic_id, "partition": 0}
-    report["leader_epoch"] = world.partition("t").leader_epoch
-    logs = tuple(
-        BrokerLogs(
-            broker_id=broker,
-            broker_epoch=world.epoch(broker),
-            reports=(LogReport(**report, end=log_end(*end)),),
-        )
-        for broker, end in ends.items()
-    )
-    return ElectLeaders(election=ElectionType.UNCLEAN, partitions=(TopicPartition("t", 0),), logs=logs)
 
 
 @pytest.mark.parametrize(

@@ -4,10 +4,10 @@ import pytest
 
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Endpoint
-from cluster.metadata.messages import ControllerAddress, StatusResponse
 from cluster.seams import VoterState
 from controller.joining import bootstrapping_id, contacts_of
 from controller.voter_changes import check_addition, check_removal
+from tests.unit.controller.commands import status
 
 
 def state(voter_id, *, is_voter=True, last_index=9, silent_ms=50, behind_ms=50):
@@ -42,15 +42,6 @@ def test_a_voter_is_removed_only_if_a_majority_of_the_others_runs():
 
 
 SERVERS = [Endpoint("a", 1), Endpoint("b", 1)]
-
-
-def status(node_id, term=0, voters=None):
-    controllers = tuple(
-        ControllerAddress(controller_id=each, endpoint=address, is_voter=True)
-        for each, address in (voters or {}).items()
-    )
-    unknown = {"active": False, "leader_id": None, "applied_index": 1, "metadata_offset": -1, "cluster_id": ""}
-    return StatusResponse(node_id=node_id, term=term, controllers=controllers, **unknown)
 
 
 def test_the_lowest_id_starts_a_cluster_only_if_every_bootstrap_server_says_that_there_is_none():

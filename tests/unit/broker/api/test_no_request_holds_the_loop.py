@@ -6,34 +6,22 @@ controller's decision. A step is made small, so that small requests show the sam
 
 import asyncio
 from copy import deepcopy
-from dataclasses import replace
 from fnmatch import fnmatch
 
 import pytest
 
 from broker.api.guards.table import GUARDS
-from broker.network.limits import ConnectionLimits
-from cluster.errors import KafkaError
-from cluster.metadata.commands import Stamp
-from cluster.metadata.releases import CURRENT
-from cluster.metadata.results import CommandFailed
-from cluster.security.acls import AclOperation, AclResourceType, PatternType
-from cluster.security.principals import user
-from cluster.security.quotas import QuotaEntity, QuotaPart
-from cluster.security.scram import ScramCredential, ScramMechanism
 from cluster.tasks import steps
 from cluster.wire.headers import decode_response
 from cluster.wire.messages.topics import CreatableTopicResult
 from cluster.wire.registry import APIS
 from cluster.wire.schema import ArrayOf, Fixed, Struct, Variable, columns
-from controller.decision import Context
-from controller.machine import decide
 from tests.fakes.work import longest_turn
 from tests.known_faults import KNOWN_FAULT, known_fault
-from tests.unit.broker.api.guards.guarded import GuardedBroker, entry
 from tests.unit.broker.api.guards.requests import TOPIC, sample_requests
-from tests.unit.broker.api.rig import cluster_image, partition_image, topic_id
-from tests.unit.broker.network.wire_rig import Client, sent
+from tests.unit.broker.api.large_cluster import LargeCluster, name_of
+from tests.unit.broker.api.rig import topic_id
+from tests.unit.broker.network.wire_rig import sent
 
 STEP, SMALL, LARGE = 20, 48, 192
 #: What is handled in one turn, as patterns of "API.path". docs/limits.md describes these too.
@@ -91,11 +79,6 @@ CASES = cases()
 SLICED = [name for name in CASES if not any(fnmatch(name, pattern) for pattern in NOT_SLICED)]
 
 
-def name_of(number):
-    """Half of the names are hidden from the user `half`."""
-    return f"{'ab'[number % 2]}{number}"
-
-
 def numbered(wire_type, model, number):
     """Return the `number`-th of many different elements like `model`."""
     match wire_type:
@@ -133,62 +116,6 @@ def lengthen(struct, path, size):
     else:
         model = value[0] if value else None
         setattr(struct, column.name, [numbered(column.type.element, model, number) for number in range(size)])
-
-
-class LargeCluster(GuardedBroker):
-    """A broker of a cluster with `size` topics, partitions of one topic, ACLs, users and quotas."""
-
-    async def grow(self, size):
-        self.partition.log.config = replace(self.partition.log.config, max_message_bytes=1 << 20)
-        await self.start()
-        names = [name_of(number) for number in range(size)]
-        self.topics |= {name: [partition_image(replicas=(1,))] for name in names}
-        self.topics[TOPIC] = [partition_image(replicas=(1,))] * size
-        rights = [
-            entry("half", AclOperation.ALL, kind, prefix, pattern_type=PatternType.PREFIXED)
-            for kind in (AclResourceType.TOPIC, AclResourceType.GROUP, AclResourceType.TRANSACTIONAL_ID)
-            for prefix in ("a", "orders", "billing", "copier")
-        ]
-        others = [entry("other", AclOperation.READ, AclResourceType.TOPIC, name) for name in names]
-        credential = ScramCredential(salt=b"s", stored_key=b"k", server_key=b"k", iterations=4096)
-        self.show(
-            replace(
-                cluster_image(self.topics, topic_configs={name: {"retention.ms": "1"} for name in names}),
-                features={"share.version": 1},
-                acls=frozenset((*rights, *others)),
-                scram_credentials={(name, ScramMechanism.SCRAM_SHA_256): credential for name in names},
-                client_quotas={
-                    QuotaEntity(parts=(QuotaPart(kind="user", name=name),)): {"producer_byte_rate": 1.0}
-                    for name in names
-                },
-            )
-        )
-        self.controller.submit = self._decide
-        return self
-
-    async def _decide(self, command, timeout_ms, *, wait_applied=False):
-        await asyncio.sleep(0)
-        stamp = Stamp(wall_ms=0, seed=bytes(16), rules=CURRENT.rules)
-        result = decide(Context(image=self.controller.image, stamp=stamp, index=1), command).result
-        await asyncio.sleep(0)
-        if isinstance(result, CommandFailed):
-            raise KafkaError(result.error_code, result.message)
-        return result
-
-    async def exchange(self, who, frame, turns=20_000):
-        """Send a request over a new connection, and return the response's frame, or None if there is none."""
-        client = Client(ConnectionLimits(request_bytes=1 << 24, queued_bytes=1 << 24), table=self.table)
-        client.connection.admit(user(who))
-        client.send(frame)
-        for turn in range(1, turns):
-            if client.transport.written or client.transport.closed:
-                return client.received[4:] or None
-            self._refuse_transactions()
-            if turn % 2000 == 0:
-                self.clock.advance(10_000)
-            await asyncio.sleep(0)
-        client.lose()
-        return None
 
 
 def serve(directory, name, who, size):

@@ -8,8 +8,8 @@ import pytest
 
 from cluster.wire.schema import Struct, columns
 from tests.unit.broker.api.guards.requests import TOPIC, sample_requests
+from tests.unit.broker.api.large_cluster import LargeCluster
 from tests.unit.broker.api.rig import topic_id
-from tests.unit.broker.api.test_no_request_holds_the_loop import LargeCluster
 from tests.unit.broker.network.wire_rig import sent
 from tests.unit.cluster.wire.samples import random_struct
 

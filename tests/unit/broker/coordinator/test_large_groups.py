@@ -8,7 +8,7 @@ from cluster.tasks import steps
 from cluster.wire.messages.streams_groups import UserEndpoint
 from tests.fakes.work import longest_turn
 from tests.unit.broker.api.rig import cluster_image, partition_image, turn
-from tests.unit.broker.coordinator.groups.streams.test_group import Member, make_rig
+from tests.unit.broker.coordinator.groups.streams.members import Member, make_rig
 from tests.unit.broker.coordinator.runtime_rig import OFFSETS, Rig, commit_of, fetch_of, offset_of
 from tests.unit.broker.network.wire_rig import on_loop
 

@@ -11,24 +11,15 @@ from broker.log.deletion.deleted_segments import DeletedSegment, list_segments, 
 from broker.log.deletion.erasures import PARTITIONS_MAX, Erasures, parse_erasures, render_erasures
 from broker.log.deletion.notes import NOTES_FILE, read_notes
 from broker.log.deletion.surplus import FILES_MAX, KEPT_MS, DiskUsage
-from broker.maintenance.segment_keeper import SegmentKeeper
 from cluster.ids import TopicIdPartition, TopicPartition, Uuid
-from cluster.metadata.image import MetadataImage, PartitionImage
 from cluster.storage import DELETED_SEGMENTS
-from node.salvage.committed import CommittedBatches
 from node.salvage.deleted_log import deleted_logs
 from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
-from tests.unit.broker.log.logs import NOW, SMALL, Broker, apply_retention, plain, records_of
+from tests.unit.broker.log.deletions import VALUES, delete_topic, keep, recovered
+from tests.unit.broker.log.logs import NOW, SMALL, Broker, apply_retention, plain
 
-VALUES = [b"value %02d" % number for number in range(30)]
 ROOMY = DiskUsage(10**12, 10**12, 10**6, 10**6)
-
-
-def keep(broker, clock=None, bytes_max=lambda: 2**30):
-    broker.directory.disk.free_bytes = broker.directory.disk.size_bytes = lambda: 2**40
-    broker.directory.disk.inodes = lambda: (0, 0)
-    return SegmentKeeper(broker.directory.files, clock or LoopClock(), bytes_max)
 
 
 def written(root, committed=30):
@@ -44,27 +35,9 @@ def expire(broker):
     broker.directory.files.settle_all()
 
 
-def delete_topic(broker, isr=(1, 2)):
-    log = broker.log
-    image = replace(MetadataImage(), removed_topic_ids=frozenset([log.topic_id]))
-    state = PartitionImage(replicas=(1, 2), isr=isr, leader=2, leader_epoch=3, partition_epoch=0)
-    delete.whole_log(broker.directory, log, reasons.NoLongerReplica(image, log.topic_id, 1, 5, state, has_lease=True))
-    broker.directory.files.settle_all()
-
-
 def erase(broker, offset):
     delete.for_good(broker.log, offset)
     delete.before(broker.log, offset, reasons.Requested())
-
-
-def recovered(*roots):
-    """Return the values that salvage finds, and the selection that has found them."""
-    if not (logs := deleted_logs(roots)):
-        return [], None
-    list(logs[0].plan())
-    committed = CommittedBatches(*logs)
-    list(committed.survey())
-    return [record.value for record in records_of(b"".join(committed.read()))], committed
 
 
 def on_disk(root):

@@ -4,7 +4,6 @@ import asyncio
 from dataclasses import replace
 
 import pytest
-from click.testing import CliRunner
 
 from broker.clocks import AgreedTime
 from broker.log.catalog.entry import Purge, Span
@@ -13,11 +12,11 @@ from broker.log.deletion.rescue import DIRECTORY
 from broker.log.epochs import EpochEnd
 from broker.maintenance.deleted_records import DeletedRecords
 from broker.maintenance.segment_keeper import SegmentKeeper
-from cli.salvage.command import salvage
 from cluster.bucket.manifest import RemoteSegment
 from cluster.config.properties import BrokerProperties
 from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
+from tests.unit.broker.log.deletions import salvaged
 from tests.unit.broker.log.logs import NOW, ONLY_REPLICA, SMALL, Broker, load_all, open_directory, plain, read_values
 
 VALUES = [b"%02d" % number for number in range(30)]
@@ -41,15 +40,6 @@ def watch(files, **settings):
     properties = {f"blumfeld.deleted.records.{name}": str(each) for name, each in settings.items()}
     DeletedRecords(files, LoopClock(), BrokerProperties.of(properties)).start_watching()
     return SegmentKeeper(files, LoopClock(), lambda: None)
-
-
-def salvaged(root):
-    files = sorted(map(str, (root / DIRECTORY).glob("*.batches")))
-    if not files:
-        return []
-    result = CliRunner().invoke(salvage, ["read", *files], catch_exceptions=False)
-    assert result.exit_code == 0, result.output
-    return [line for line in result.stdout_bytes.splitlines() if not line.startswith(b"warning")]
 
 
 def diverge(log, offset):

@@ -20,6 +20,7 @@ from cluster.records.batch import HEADER_SIZE, parse_header
 from cluster.records.record import ControlType, NewRecord, assemble, build_batch
 from tests.unit.broker import unprotected
 from tests.unit.broker.log.cleaner import compacted
+from tests.unit.broker.log.deletions import salvaged
 from tests.unit.broker.log.logs import (
     NOW,
     SMALL,
@@ -36,7 +37,6 @@ from tests.unit.broker.log.logs import (
     unavailable,
     write_catalog,
 )
-from tests.unit.broker.log.test_deletion import salvaged
 from tests.unit.broker.replication.rig import image
 
 HOUR = 3_600_000

@@ -5,8 +5,8 @@ import pytest
 from broker.log.deletion.rescue import DIRECTORY
 from tests.fakes.virtual_loop import run
 from tests.unit.broker.log.cleaner.compacted import keyed
+from tests.unit.broker.log.deletions import salvaged
 from tests.unit.broker.log.logs import read_values
-from tests.unit.broker.log.test_deletion import salvaged
 from tests.unit.broker.maintenance.rig import NAME, settle, stamped, three_replicas
 
 

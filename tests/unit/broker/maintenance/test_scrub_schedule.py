@@ -15,7 +15,7 @@ from broker.maintenance.repair.scrubber import Scrubber
 from cluster.config.properties import BrokerProperties
 from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
-from tests.unit.broker.maintenance.test_log_maintenance import House
+from tests.unit.broker.maintenance.maintained_broker import House
 
 NAMES = [f"orders-{number % 10}/{number // 10 * 5000}" for number in range(700)]
 HOUR_MS = 3_600_000

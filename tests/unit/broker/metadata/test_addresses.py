@@ -3,7 +3,7 @@
 from broker.metadata.link.addresses import ControllerAddresses
 from cluster.ids import Endpoint
 from cluster.metadata.messages import ControllerAddress
-from tests.unit.controller.test_voter_changes import status
+from tests.unit.controller.commands import status
 
 A, B, C = (Endpoint(host, 9093) for host in "abc")
 

@@ -27,7 +27,7 @@ from cluster.wire.messages.metadata import MetadataRequest, MetadataResponse
 from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
 from tests.unit.broker.api.rig import broker_image, cluster_image, partition_image
-from tests.unit.broker.peer_state.test_polling import ONE_WAY_S, three_brokers
+from tests.unit.broker.peer_state.polling_brokers import ONE_WAY_S, three_brokers
 
 PING_MS = round(2 * ONE_WAY_S * 1000)
 

@@ -10,7 +10,7 @@ from broker.replication.leadership import ACKS_ALL, PREFERRED_ELECTION_MS
 from cluster.errors import ErrorCode, KafkaError
 from cluster.timeouts import ATTEMPT_MS, DEFAULT_TIMEOUTS, ELECTION_MS, Timeouts
 from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
-from tests.unit.broker.api.discovery.test_redirects import Leader
+from tests.unit.broker.api.discovery.rig import Leader
 from tests.unit.broker.peer_state.rig import find_all_down, image_of
 from tests.unit.broker.replication.rig import WALL_MS, image, records
 

@@ -184,3 +184,9 @@ class Stream:
 
     def _wake_follower(self) -> None:
         self.follower_awake = True
+
+
+def leader(directory: Path, *, min_insync_replicas: int = 1, isr: tuple[int, ...] = (1, 2, 3)) -> Partition:
+    partition = replica(directory, 1, min_insync_replicas=min_insync_replicas)
+    partition.on_image(image(1, 4, isr), now_ms=0)
+    return partition

@@ -14,8 +14,8 @@ from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import RemoveTopicRecord
 from tests.fakes.virtual_loop import run
 from tests.unit.broker.log.logs import read_values, remove_catalog
+from tests.unit.broker.replication.managers import NEW, OLD, PARTITION, created, manager
 from tests.unit.broker.replication.rig import WALL_MS, records
-from tests.unit.broker.replication.test_manager import NEW, OLD, PARTITION, created, manager
 
 TOPIC, HERE = created(OLD, 3)
 ELSEWHERE = replace(HERE, replicas=(2,), isr=(2,), leader=2)

@@ -15,7 +15,7 @@ from cluster.metadata.results import AlteredPartition, PartitionsAltered
 from tests.fakes.clocks import LoopClock, ManualClock
 from tests.fakes.virtual_loop import run
 from tests.unit.broker.peer_state.rig import peer_table
-from tests.unit.broker.replication.test_manager import OLD
+from tests.unit.broker.replication.managers import OLD
 
 
 class ProposingPartition:

@@ -14,8 +14,8 @@ from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import PartitionChangeRecord, PartitionRecord, RemoveTopicRecord, TopicRecord
 from tests.fakes.virtual_loop import run
 from tests.unit.broker.log.logs import write_catalog
+from tests.unit.broker.replication.managers import manager
 from tests.unit.broker.replication.rig import WALL_MS, records
-from tests.unit.broker.replication.test_manager import manager
 
 TOPIC = Uuid(b"t" * 16)
 MANY = 200

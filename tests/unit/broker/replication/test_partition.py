@@ -20,19 +20,13 @@ from cluster.records.record import ControlType
 from tests.unit.broker import unprotected
 from tests.unit.broker.log.logs import Broker as LogBroker
 from tests.unit.broker.log.logs import diverged_at, idempotent, marker
-from tests.unit.broker.replication.rig import WALL_MS, image, records, replica
+from tests.unit.broker.replication.rig import WALL_MS, image, leader, records, replica
 
 EPOCHS = {1: 101, 2: 102, 3: 103}
 
 
 def everybody(broker_id: int, broker_epoch: int) -> bool:
     return True
-
-
-def leader(directory: Path, *, min_insync_replicas: int = 1, isr: tuple[int, ...] = (1, 2, 3)) -> Partition:
-    partition = replica(directory, 1, min_insync_replicas=min_insync_replicas)
-    partition.on_image(image(1, 4, isr), now_ms=0)
-    return partition
 
 
 def role_of(partition: Partition) -> LeaderRole:

@@ -10,8 +10,7 @@ from broker.replication.frames import (
     DECLARED_FRAMING,
     FOLLOW_METHOD,
 )
-from broker.replication.leader_session import SessionLimits
-from broker.replication.leader_streams import HIGH_WATERMARK_DELAY_MS, OFFSETS_DELAY_MS, LeaderStreams
+from broker.replication.leader_streams import HIGH_WATERMARK_DELAY_MS, OFFSETS_DELAY_MS
 from broker.replication.partition import Partition
 from cluster.host.disk import HostDisk, HostFile
 from cluster.ids import Endpoint, TopicIdPartition
@@ -22,6 +21,7 @@ from tests.fakes.clocks import LoopClock
 from tests.fakes.network import CalmNetwork, run
 from tests.sim.net import SimNet
 from tests.unit.broker import unprotected
+from tests.unit.broker.replication.managers import leader_streams
 from tests.unit.broker.replication.rig import TOPIC_ID, WALL_MS, image, records, replica
 from tests.unit.controller.fakes import Spawner
 
@@ -46,19 +46,6 @@ class NarrowStream(Stream):
             self._end.set_exception(StreamBroken("aborted"))
             # Mark the exception as retrieved, because there may be no waiter.
             self._end.exception()
-
-
-def leader_streams(net: SimNet, spawner: Spawner, partition: Partition, **options) -> LeaderStreams:
-    return LeaderStreams(
-        net=net,
-        clock=LoopClock(),
-        spawner=spawner,
-        find=lambda key: partition,
-        limits=SessionLimits(frame_bytes=1 << 20, in_flight_bytes=1 << 20),
-        on_storage_error=lambda error: None,
-        throttles=lambda *replica: (),
-        **options,
-    )
 
 
 class ServingNet(SimNet):

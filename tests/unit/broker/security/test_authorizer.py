@@ -12,33 +12,9 @@ from hypothesis import strategies as st
 from broker.security import authorizer
 from broker.security.authorizer import ALL_OPERATIONS, CLUSTER, AccessRules, Authorizer, Subject, access_rules
 from cluster.config.properties import BrokerProperties
-from cluster.security.acls import Acl, AclOperation, AclResourceType, PatternType, Permission, covers
+from cluster.security.acls import Acl, AclOperation, AclResourceType, Permission, covers
 from cluster.security.principals import ALL_USERS, node
-
-TOPIC = AclResourceType.TOPIC
-ALICE = "User:alice"
-HOST = "10.1.2.3"
-
-
-def entry(
-    name: str,
-    operation: AclOperation = AclOperation.READ,
-    *,
-    prefixed: bool = False,
-    deny: bool = False,
-    principal: str = ALICE,
-    host: str = "*",
-    kind: AclResourceType = TOPIC,
-) -> Acl:
-    return Acl(
-        resource_type=kind,
-        resource_name=name,
-        pattern_type=PatternType.PREFIXED if prefixed else PatternType.LITERAL,
-        principal=principal,
-        host=host,
-        operation=operation,
-        permission=Permission.DENY if deny else Permission.ALLOW,
-    )
+from tests.unit.broker.security.acl_entries import ALICE, ENTRIES, HOST, NAMES, TOPIC, entry
 
 
 def alice(*acls: Acl, host: str = HOST, rules: AccessRules = AccessRules()) -> Subject:  # noqa: B008
@@ -152,18 +128,6 @@ def test_an_idempotent_producer_needs_one_topic_that_it_may_write_to() -> None:
         ((entry("orders", write), entry("o", AclOperation.READ, deny=True, prefixed=True)), True),
     ):
         assert alice(*entries).may_on_any_resource(write, TOPIC) is expected, entries
-
-
-NAMES = ("a", "ab", "abc", "b", "*")
-ENTRIES = st.builds(
-    entry,
-    st.sampled_from(NAMES),
-    st.sampled_from([operation for operation in AclOperation if operation is not AclOperation.ANY]),
-    prefixed=st.booleans(),
-    deny=st.booleans(),
-    principal=st.sampled_from((ALICE, ALL_USERS, "User:bob")),
-    host=st.sampled_from(("*", HOST, "10.0.0.0/8", "192.168.0.1")),
-)
 
 
 @given(st.frozensets(ENTRIES, max_size=12), st.booleans())

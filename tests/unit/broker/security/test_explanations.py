@@ -12,7 +12,7 @@ from broker.security.recent_denials import RecentDenials
 from cli.acl import command, run
 from client.admin.access_checks import AccessCheck
 from cluster.security.acls import OPERATIONS, Access, AccessReason, AclOperation, AclResourceType
-from tests.unit.broker.security.test_authorizer import ENTRIES, HOST
+from tests.unit.broker.security.acl_entries import ENTRIES, HOST
 from tools.reports.access import cures
 from tools.security.acl_rules import build_filters, new_entries
 

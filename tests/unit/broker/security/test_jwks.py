@@ -18,9 +18,9 @@ from cluster.config.sasl import JwksSettings
 from cluster.wire.messages.sasl import SaslAuthenticateResponse
 from tests.fakes.clocks import BlockingClock
 from tests.unit.broker.api.rig import turn
-from tests.unit.broker.network.test_sasl_session import SaslClient, prove, shake
+from tests.unit.broker.network.sasl_client import SaslClient, prove, shake
 from tests.unit.broker.network.wire_rig import on_loop
-from tests.unit.broker.security.test_tokens import SETTINGS as TOKEN_SETTINGS
+from tests.unit.broker.security.token_settings import SETTINGS as TOKEN_SETTINGS
 
 SETTINGS = JwksSettings(url="https://issuer.example/keys", refresh_ms=3600_000, retry_ms=100, retry_ms_max=400)
 PRIVATE_KEY = ec.generate_private_key(ec.SECP256R1())

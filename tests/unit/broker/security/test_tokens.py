@@ -15,19 +15,11 @@ from hypothesis import strategies as st
 from broker.security.login import Authenticated, Challenge, LoginFailure
 from broker.security.oauthbearer import InvalidToken, OAuthBearerExchange
 from broker.security.tokens import SignedTokens, UnsignedTokens, VerificationKey, read_key_set
-from cluster.config.sasl import JwksSettings, TokenSettings
+from cluster.config.sasl import TokenSettings
+from tests.unit.broker.security.token_settings import SETTINGS
 
 NOW_S = 1_700_000_000
 NOW_MS = 1000 * NOW_S
-SETTINGS = TokenSettings(
-    keys=JwksSettings(url="file:keys", refresh_ms=1000, retry_ms=1, retry_ms_max=1),
-    audiences=("events", "logs"),
-    issuer="https://issuer.example",
-    scope_claim="scope",
-    required_scope=frozenset(),
-    user_claim="sub",
-    clock_skew_ms=30_000,
-)
 CLAIMS = {"sub": "alice", "iss": "https://issuer.example", "aud": "events", "iat": NOW_S - 10, "exp": NOW_S + 600}
 RSA_KEY = rsa.generate_private_key(65537, 2048)
 EC_KEY = ec.generate_private_key(ec.SECP256R1())

@@ -6,28 +6,10 @@ import pytest
 
 from broker.coordinator.share_state.batches import merge_batches
 from broker.share.acknowledgements import OFFSETS_IN_FLIGHT_MAX, Acknowledgement, parse_acknowledgements
-from broker.share.settings import DeliverySettings
 from broker.share.window import DeliveryWindow
 from cluster.errors import ErrorCode, KafkaError
-from cluster.wire.messages.share_fetch import AcknowledgementBatch, AcknowledgeType
-
-GAP, ACCEPT, RELEASE, REJECT, RENEW = AcknowledgeType
-
-
-def window_of(**settings):
-    return DeliveryWindow(DeliverySettings(**settings), 0)
-
-
-def acquire(window, member, count, now_ms=0):
-    wanted = window.next_fetch(count)
-    acquired = window.acquire(member, wanted[0], wanted[-1], now_ms)[0] if wanted else []
-    return [(each.first_offset, each.last_offset, each.delivery_count) for each in acquired]
-
-
-def acknowledge(window, member, *ranges, now_ms=0, stored=True):
-    window.acknowledge(member, [Acknowledgement(*each) for each in ranges], now_ms)
-    if stored:
-        window.stored_version = window.version
+from cluster.wire.messages.share_fetch import AcknowledgementBatch
+from tests.unit.broker.share.windows import ACCEPT, REJECT, RELEASE, RENEW, acknowledge, acquire, window_of
 
 
 def test_a_released_record_is_delivered_again_only_after_its_count_is_stored():

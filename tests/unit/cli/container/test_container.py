@@ -19,12 +19,7 @@ from cluster.wire.headers import encode_request, encode_response
 from cluster.wire.messages.cluster_admin import DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse
 from deploy import health
 from node.runtime import readiness_file
-
-
-def mount(root: Path, name: str, text: str) -> None:
-    file = root / name.removeprefix("/")
-    file.parent.mkdir(parents=True)
-    file.write_text(text)
+from tests.unit.cli.container.volumes import mount
 
 
 def test_an_unconfigured_container_uses_the_shipped_defaults(tmp_path: Path) -> None:

@@ -22,7 +22,7 @@ from controller.server import bootstrap_command
 from node.runtime.serving import check_new_controller
 from tests.containers.lives import SHAPES
 from tests.fakes.clocks import LoopClock
-from tests.unit.cli.container.test_node_settings import MAP, OWN, derive, said
+from tests.unit.cli.container.derived_settings import MAP, OWN, derive, said
 from tests.unit.controller.raft_controllers import scenario
 
 SERVICES = {f"{shape} {name}": each for shape in SHAPES for name, each in list(SHAPES[shape].items())[:2]}

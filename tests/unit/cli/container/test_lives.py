@@ -18,9 +18,8 @@ from cluster.metadata.log_ends import BrokerLogs, LogReport
 from cluster.metadata.records import NO_LEADER
 from cluster.metadata.releases import CURRENT, V0_9
 from tests.containers.lives import SHAPES, lives
-from tests.unit.cli.container.test_node_settings import derive
-from tests.unit.controller.test_broker_setups import MIN_ISR, alter
-from tests.unit.controller.test_unclean_elections import log_end
+from tests.unit.cli.container.derived_settings import derive
+from tests.unit.controller.commands import MIN_ISR, alter, log_end
 from tests.unit.controller.world import World, registration
 
 SEEDS = range(20 if os.environ.get("BLUMFELD_TEST_LEVEL") == "all" else 2)

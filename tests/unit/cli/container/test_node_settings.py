@@ -10,39 +10,16 @@ import pytest
 
 from broker.log.names import CATALOGS
 from cli.container.config_file import APACHE_DEFAULT_FILE, MOUNTED_FILES, OWN_FILE
-from cli.container.inputs import DIRECTORY, Inputs, Mount, is_within, parse_mounts
-from cli.container.node_settings import derive_settings
+from cli.container.inputs import Mount, is_within, parse_mounts
 from cli.container.settings import read_container
 from cluster.config.keys import EPHEMERAL_LOG_DIR
 from cluster.config.open_listeners import PROTOCOLS
 from cluster.config.values import ConfigError
+from tests.unit.cli.container.derived_settings import MAP, OWN, derive, meta, said
 
-OWN = "/var/lib/blumfeld"
 VOLUMES = (OWN, "/var/lib/kafka/data", "/bitnami", "/tmp/kafka-logs", "/tmp/kraft-combined-logs", "/kafka")
 SECURED = b"listeners=SASL_PLAINTEXT://:9092\nsasl.enabled.mechanisms=SCRAM-SHA-256\n"
 ROLES = {"KAFKA_PROCESS_ROLES": "broker,controller"}
-MAP = "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP"
-
-
-def derive(variables=(), volumes=(), files=(), data=(), owner=1):
-    """`data` lists the directories in which the node `owner` has run."""
-    content = (
-        dict.fromkeys(volumes, DIRECTORY) | {f"{each}/meta.properties": meta(owner) for each in data} | dict(files)
-    )
-    mounts = dict.fromkeys(("/", OWN), Mount(is_lasting=False)) | dict.fromkeys((*volumes, *dict(files)), Mount())
-
-    def subdirectories(path):
-        return [each for each in data if each.rpartition("/")[0] == path]
-
-    return derive_settings(Inputs(dict(variables), content.get, mounts, "c0ffee", subdirectories=subdirectories))
-
-
-def meta(node_id):
-    return f"version=1\ncluster.id=blumfeld\nnode.id={node_id}\ndirectory.id={'B' * 21}A\n".encode()
-
-
-def said(settings):
-    return "\n".join(settings.node.warnings)
 
 
 @pytest.mark.parametrize("volumes", [each for size in (0, 1, 2) for each in combinations(VOLUMES, size)])

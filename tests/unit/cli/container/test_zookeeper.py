@@ -16,7 +16,7 @@ from cluster.config.properties import BrokerProperties
 from cluster.config.values import ConfigError
 from cluster.config.zookeeper import status_responses
 from cluster.ids import Endpoint
-from tests.unit.cli.container.test_container import mount
+from tests.unit.cli.container.volumes import mount
 
 CONNECT = {"KAFKA_ZOOKEEPER_CONNECT": "zk:32181"}
 #: Shape -> its variables, and the port that each listener binds with the address that it advertises.

@@ -1,8 +1,5 @@
 """Tests for the admin client."""
 
-import asyncio
-from collections.abc import Awaitable, Callable
-
 import pytest
 
 from client.admin.admin import (
@@ -31,27 +28,10 @@ from cluster.wire.messages.topics import (
     CreateTopicsResponse,
 )
 from cluster.wire.messages.transactions import DESCRIBE_PRODUCERS, LIST_TRANSACTIONS, ProducerState
-from cluster.wire.schema import Api
+from tests.unit.client.admin.rig import run
 from tests.unit.client.fake_cluster import FakeBroker, FakeCluster, InjectedFault, answer_list_offsets
 
 ORDERS = ConfigResource(ResourceType.TOPIC, "orders")
-
-
-def run(
-    scenario: Callable[[FakeCluster, Admin], Awaitable[None]],
-    *,
-    brokers: int = 3,
-    versions: dict[Api, range] | None = None,
-) -> None:
-    async def main() -> None:
-        async with (
-            FakeCluster(brokers, versions) as fake,
-            asyncio.timeout(10),
-            Admin({"bootstrap.servers": fake.bootstrap_servers}, retry_backoff_ms=1, retry_backoff_max_ms=2) as admin,
-        ):
-            await scenario(fake, admin)
-
-    asyncio.run(main())
 
 
 def test_the_cluster_is_described_with_its_brokers_in_order() -> None:

@@ -26,7 +26,7 @@ from cluster.wire.messages.acls import (
     DescribeAclsResponse,
 )
 from cluster.wire.messages.scram import ALTER_USER_SCRAM_CREDENTIALS
-from tests.unit.client.admin.test_admin import run
+from tests.unit.client.admin.rig import run
 from tests.unit.client.fake_cluster import FakeCluster, InjectedFault
 
 

@@ -14,27 +14,7 @@ from client.consumer.acknowledgements import Acknowledgements
 from cluster.config.values import ConfigError
 from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.messages.offsets import OFFSET_COMMIT
-from tests.unit.client.consumer.test_consumer import fill
-from tests.unit.client.consumer.test_group_consumer import A, B, run, settings
-from tests.unit.client.consumer.test_last_records import committed
-
-NEVER_MS = 10**8
-
-
-def explicit(fake, *partitions, wait_ms=0, reset="earliest", **more):
-    consumer = Consumer(
-        settings(fake, max_poll_interval_ms=NEVER_MS, auto_offset_reset=reset),
-        acknowledgement_mode="explicit",
-        acknowledgement_wait_ms=wait_ms,
-        **more,
-    )
-    if partitions:
-        consumer.assign(partitions)
-    return consumer
-
-
-async def take(consumer, count):
-    return [await anext(consumer) for _ in range(count)]
+from tests.unit.client.consumer.rig import NEVER_MS, A, B, committed, explicit, fill, run, settings, take
 
 
 @pytest.mark.parametrize("order", list(itertools.permutations(range(3))))

@@ -12,12 +12,12 @@ from client.offsets import OffsetAndTimestamp
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.records.compression import CompressionType
-from cluster.records.record import NewRecord, build_batch
 from cluster.wire.messages.fetch import FETCH
 from cluster.wire.messages.list_offsets import LIST_OFFSETS
 from cluster.wire.messages.metadata import METADATA
 from cluster.wire.schema import Api
-from tests.unit.client.fake_cluster import FakeCluster, FakeLog, InjectedFault
+from tests.unit.client.consumer.rig import fill
+from tests.unit.client.fake_cluster import FakeCluster, InjectedFault
 
 A, B = TopicPartition("orders", 0), TopicPartition("orders", 1)
 
@@ -39,11 +39,6 @@ def run(
                 await scenario(fake, consumer)
 
     asyncio.run(main())
-
-
-def fill(log: FakeLog, *values: str, compression: CompressionType = CompressionType.NONE) -> None:
-    for value in values:
-        log.append(build_batch([NewRecord(b"k", value.encode(), 1000 + log.end)], compression=compression))
 
 
 async def read(consumer: Consumer, count: int) -> list[str]:

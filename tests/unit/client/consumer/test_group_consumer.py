@@ -1,23 +1,19 @@
 """Tests for a consumer in a group: reading, committing and rebalance callbacks."""
 
 import asyncio
-from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
 import pytest
 
 from client import Admin, Consumer, OffsetAndMetadata, RebalanceListener
 from client.admin.groups import GroupDescription
-from client.config import Setting
 from cluster.config.values import ConfigError
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.wire.messages.groups import HEARTBEAT, JOIN_GROUP, LEAVE_GROUP, HeartbeatResponse, JoinGroupResponse
 from cluster.wire.messages.offsets import OFFSET_COMMIT, OFFSET_FETCH
-from tests.unit.client.consumer.test_consumer import fill
+from tests.unit.client.consumer.rig import A, B, fill, run, settings
 from tests.unit.client.fake_cluster import FakeCluster, InjectedFault
-
-A, B = TopicPartition("orders", 0), TopicPartition("orders", 1)
 
 
 class Listener(RebalanceListener):
@@ -32,32 +28,6 @@ class Listener(RebalanceListener):
 
     async def on_partitions_lost(self, partitions: list[TopicPartition]) -> None:
         self.callbacks.append(("lost", partitions))
-
-
-def settings(fake: FakeCluster, **more: Setting) -> dict[str, Setting]:
-    given = {name.replace("_", "."): value for name, value in more.items()}
-    defaults: dict[str, Setting] = {
-        "bootstrap.servers": fake.bootstrap_servers,
-        "group.id": "billing",
-        "auto.offset.reset": "earliest",
-        "retry.backoff.ms": 1,
-        "retry.backoff.max.ms": 2,
-        "fetch.max.wait.ms": 20,
-        "heartbeat.interval.ms": 5,
-        "session.timeout.ms": 1000,
-    }
-    return defaults | given
-
-
-def run(scenario: Callable[[FakeCluster], Awaitable[None]]) -> None:
-    async def main() -> None:
-        async with FakeCluster(2) as fake, asyncio.timeout(20):
-            topic = fake.add_topic("orders", 2)
-            fill(topic.logs[0], "a", "b", "c")
-            fill(topic.logs[1], "d", "e", "f")
-            await scenario(fake)
-
-    asyncio.run(main())
 
 
 async def take(consumer: Consumer, count: int) -> list[str]:

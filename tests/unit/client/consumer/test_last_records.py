@@ -11,8 +11,7 @@ import pytest
 
 from client import Consumer, RebalanceListener
 from cluster.config.values import ConfigError
-from tests.unit.client.consumer.test_consumer import fill
-from tests.unit.client.consumer.test_group_consumer import A, B, run, settings
+from tests.unit.client.consumer.rig import A, B, committed, fill, run, settings
 
 LEFT_OUT, INCLUDED, GOES_ON = "are not committed", "are committed, although", "call rewind() before the next poll"
 HELD_BACK = "commits stop before"
@@ -23,11 +22,6 @@ def _restored_handler():
     former = signal.getsignal(signal.SIGUSR1)
     yield
     signal.signal(signal.SIGUSR1, former)
-
-
-def committed(fake):
-    group = fake.groups.groups.get("billing")
-    return group.committed[A][0] if group and A in group.committed else None
 
 
 async def read(consumer):

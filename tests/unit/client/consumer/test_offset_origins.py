@@ -9,9 +9,7 @@ import pytest
 
 from client import Consumer
 from cluster.ids import Uuid
-from tests.unit.client.consumer.test_consumer import fill
-from tests.unit.client.consumer.test_group_consumer import A, B, run, settings
-from tests.unit.client.consumer.test_last_records import committed
+from tests.unit.client.consumer.rig import A, B, committed, fill, run, settings
 
 #: What a program passes to `store_offsets` for the last record that it has received.
 FORMS = {

@@ -5,10 +5,8 @@ import asyncio
 import pytest
 
 from client import Consumer, RebalanceListener
-from tests.unit.client.consumer.run.test_worker import until
-from tests.unit.client.consumer.test_acknowledgements import explicit, take
-from tests.unit.client.consumer.test_group_consumer import A, B, run, settings
-from tests.unit.client.consumer.test_last_records import committed
+from tests.unit.client.consumer.rig import A, B, committed, explicit, run, settings, take
+from tests.unit.client.consumer.run.rig import until
 
 
 def test_a_record_is_revoked_with_its_partition_also_after_a_seek_back():

@@ -9,7 +9,7 @@ from client import Admin, ClientError
 from client.network import addresses
 from cluster.wire.messages.metadata import METADATA
 from tests.unit.client.fake_cluster import FakeCluster, InjectedFault
-from tests.unit.client.network.test_dialer import closed_port, on_loop
+from tests.unit.client.network.rig import closed_port, on_loop
 
 NEVER_MS = 10**6
 

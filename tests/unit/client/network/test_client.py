@@ -7,7 +7,6 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
-from client.config import Setting, client_config
 from client.errors import ClientError, failure
 from client.network.client import Channel, Cluster
 from cluster.errors import ErrorCode
@@ -17,13 +16,9 @@ from cluster.wire.messages.api_versions import API_VERSIONS
 from cluster.wire.messages.metadata import METADATA, MetadataRequest, MetadataResponse
 from tests.fakes.clocks import FastForwardClock
 from tests.unit.client.fake_cluster import FakeBroker, FakeCluster, InjectedFault, answer_metadata
+from tests.unit.client.network.rig import cluster_of
 
 ORDERS = TopicPartition("orders", 0)
-
-
-def cluster_of(bootstrap_servers: str, clock: Clock | None = None, **settings: Setting) -> Cluster:
-    quick: dict[str, Setting] = {"retry_backoff_ms": 1, "retry_backoff_max_ms": 2}
-    return Cluster(client_config({"bootstrap_servers": bootstrap_servers, **quick, **settings}), clock=clock)
 
 
 def run(

@@ -1,8 +1,5 @@
 """A client stays in the cluster of its bootstrap servers, whatever the brokers advertise."""
 
-import asyncio
-import functools
-import socket
 from dataclasses import replace
 
 import pytest
@@ -11,31 +8,16 @@ from client.admin.admin import Admin, NewTopic
 from client.errors import ClientError
 from client.network import dialer
 from client.network.client import Channel
-from client.network.problem_log import warn_of_address
 from client.producer.producer import Producer
 from cluster.ids import Endpoint
 from cluster.wire.messages.api_versions import API_VERSIONS
 from cluster.wire.messages.cluster_admin import DESCRIBE_CLUSTER
 from cluster.wire.messages.metadata import METADATA
 from tests.unit.client.fake_cluster import FakeCluster
-from tests.unit.client.network.test_client import cluster_of
+from tests.unit.client.network.rig import closed_port, cluster_of, on_loop
 
 IDENTIFYING = {API_VERSIONS, DESCRIBE_CLUSTER, METADATA}
 OLD_KAFKA = {API_VERSIONS: range(4), DESCRIBE_CLUSTER: range(0)}
-
-
-def on_loop(test):
-    @functools.wraps(test)
-    def run(*arguments, **keywords):
-        warn_of_address.cache_clear()
-        asyncio.run(asyncio.wait_for(test(*arguments, **keywords), 60))
-
-    return run
-
-
-def closed_port():
-    with socket.create_server(("127.0.0.1", 0)) as unused:
-        return Endpoint(*unused.getsockname())
 
 
 async def produce(servers):

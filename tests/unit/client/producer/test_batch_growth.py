@@ -16,13 +16,7 @@ from cluster.ids import TopicPartition
 from cluster.wire.codec import records_view
 from cluster.wire.messages.produce import PRODUCE
 from tests.unit.client.fake_cluster import answer_produce
-from tests.unit.client.producer.test_producer import refusal, run
-
-VALUES = [b"%04d" % number * 250 for number in range(1500)]
-
-
-def sizes(request):
-    return [len(part.records) for data in request.topic_data for part in data.partition_data]
+from tests.unit.client.producer.rig import VALUES, refusal, run, sizes
 
 
 @pytest.mark.parametrize(

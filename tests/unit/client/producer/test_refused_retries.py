@@ -15,8 +15,7 @@ from cluster.records.record import decode_records
 from cluster.wire.messages.produce import PRODUCE
 from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.unit.client.fake_cluster import FakeLog, answer_produce
-from tests.unit.client.producer.test_batch_growth import VALUES, sizes
-from tests.unit.client.producer.test_producer import refusal, run
+from tests.unit.client.producer.rig import VALUES, refusal, run, sizes
 
 A = TopicPartition("orders", 0)
 

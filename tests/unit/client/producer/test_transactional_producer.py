@@ -17,7 +17,7 @@ from cluster.ids import TopicPartition
 from cluster.wire.messages.produce import PRODUCE
 from cluster.wire.messages.transactions import END_TXN, INIT_PRODUCER_ID, TXN_OFFSET_COMMIT
 from tests.unit.client.fake_cluster import FakeCluster, InjectedFault, answer_produce, answer_transaction
-from tests.unit.client.producer.test_producer import refusal, values
+from tests.unit.client.producer.rig import refusal, values
 
 BOTH = pytest.mark.parametrize("version", [1, 2])
 

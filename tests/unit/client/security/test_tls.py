@@ -16,25 +16,14 @@ from client.security.tls import ClientTls, explain
 from cluster.config.values import ConfigError
 from cluster.errors import ErrorCode
 from cluster.ids import Endpoint
-from cluster.net.key_stores import read_key_pair, trust
 from tests.unit.client.fake_cluster import FakeCluster
 from tests.unit.client.fake_logins import FakeLogins
-from tests.unit.cluster.security.certificate_authority import Authority, Issued, shake_hands
+from tests.unit.client.security.tls_server import AUTHORITY, server
+from tests.unit.cluster.security.certificate_authority import shake_hands
 
-AUTHORITY = Authority()
 ALICE = AUTHORITY.issue("alice", hosts=())
 QUICK = {"retry.backoff.ms": 1, "retry.backoff.max.ms": 2, "default.api.timeout.ms": 10_000}
 BELIEVING = {"ssl.truststore.certificates": AUTHORITY.pem.decode()}
-
-
-def server(own: Issued | None = None, *, wants_certificates: bool = False) -> ssl.SSLContext:
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    pem = (own or AUTHORITY.issue("broker")).pem()
-    read_key_pair(pem, pem, "broker").load_into(context)
-    if wants_certificates:
-        context.verify_mode = ssl.CERT_REQUIRED
-        trust(context, AUTHORITY.pem, "authorities")
-    return context
 
 
 def ask(

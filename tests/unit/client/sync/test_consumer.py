@@ -24,15 +24,8 @@ from client import (
 )
 from cluster.wire.messages.groups import LEAVE_GROUP
 from cluster.wire.messages.offsets import OFFSET_COMMIT
-from tests.unit.client.consumer.test_group_consumer import settings
-
-ORDERS = TopicPartition("orders", 0)
-
-
-def produce(fake, *values):
-    with sync.Producer(bootstrap_servers=fake.bootstrap_servers) as producer:
-        for value in values:
-            producer.send("orders", value)
+from tests.unit.client.consumer.rig import settings
+from tests.unit.client.sync.orders import ORDERS, committed_offset, produce
 
 
 def test_a_listener_runs_in_the_polling_thread_and_may_seek_and_commit(fake):
@@ -155,11 +148,6 @@ def test_the_settings_of_other_libraries_work_or_name_ours(fake):
         sync.Producer(address | {"queue.buffering.max.kbytes": 1})
     with pytest.raises(ConfigError, match=r"linger\.ms is given twice"):
         sync.Producer(address | theirs, linger_ms=1)
-
-
-def committed_offset(fake):
-    with sync.Consumer(settings(fake)) as consumer:
-        return consumer.committed([ORDERS])[ORDERS].offset
 
 
 @pytest.mark.parametrize(

@@ -7,9 +7,8 @@ import threading
 import pytest
 
 from client import RebalanceListener, sync
-from tests.unit.client.consumer.run.test_worker import add
-from tests.unit.client.consumer.test_group_consumer import A, settings
-from tests.unit.client.consumer.test_last_records import committed
+from tests.unit.client.consumer.rig import A, committed, settings
+from tests.unit.client.consumer.run.rig import add
 
 
 def subscribed(fake, listener=None, **more):

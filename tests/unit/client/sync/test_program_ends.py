@@ -6,7 +6,8 @@ import inspect
 import pytest
 
 from client import Consumer, Producer, sync
-from tests.unit.client.sync.test_consumer import ORDERS, committed_offset, produce, settings
+from tests.unit.client.consumer.rig import settings
+from tests.unit.client.sync.orders import ORDERS, committed_offset, produce
 
 
 @pytest.mark.parametrize("delay_s", [0, 0.001])

@@ -9,8 +9,7 @@ from client import Consumer, sync
 from cluster.host.steady_clock import SteadyClock
 from cluster.wire.messages.groups import LEAVE_GROUP
 from cluster.wire.messages.offsets import OFFSET_COMMIT
-from tests.unit.client.consumer.test_consumer import fill
-from tests.unit.client.consumer.test_group_consumer import settings
+from tests.unit.client.consumer.rig import fill, settings
 
 INTERVAL_MS, NEVER_MS, RECORDS = 100_000, 10**8, 25
 

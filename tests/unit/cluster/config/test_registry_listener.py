@@ -4,7 +4,7 @@ import pytest
 
 from cluster.config.ports import describe_ports
 from cluster.config.values import ConfigError
-from tests.unit.cluster.config.test_node_links import config
+from tests.unit.cluster.config.secured_configs import config
 
 KEY, FILE = "blumfeld.registry.listener", {"blumfeld.registry.client.config": "/client.properties"}
 

@@ -12,11 +12,8 @@ from hypothesis import strategies as st
 from cluster.config.values import ConfigError
 from cluster.net.key_stores import KeyPair, file_states, read_file, read_key_pair, trust
 from cluster.security import jks
+from tests.unit.cluster.net.client_certificates import ALICE, AUTHORITY, BROKER, server
 from tests.unit.cluster.security.certificate_authority import Authority, Issued, shake_hands
-
-AUTHORITY = Authority()
-ALICE = AUTHORITY.issue("alice")
-BROKER = AUTHORITY.issue("broker")
 
 
 def client(pair: KeyPair | None, ca_certificates: bytes = AUTHORITY.pem, password: str | None = None) -> ssl.SSLContext:
@@ -24,14 +21,6 @@ def client(pair: KeyPair | None, ca_certificates: bytes = AUTHORITY.pem, passwor
     trust(context, ca_certificates, "authorities", password)
     if pair is not None:
         pair.load_into(context)
-    return context
-
-
-def server() -> ssl.SSLContext:
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.verify_mode = ssl.CERT_OPTIONAL
-    trust(context, AUTHORITY.pem, "authorities")
-    read_key_pair(BROKER.pem(), BROKER.pem(), "broker").load_into(context)
     return context
 
 

@@ -14,7 +14,7 @@ from cluster.net.grpc_net import GrpcNet
 from cluster.net.port import Port
 from cluster.timeouts import Timeouts
 from tests.fakes.open_net import open_net
-from tests.unit.cluster.net.test_tls_port import FakeHandshakeObserver
+from tests.unit.cluster.net.handshake_observer import FakeHandshakeObserver
 
 
 class Greeter(asyncio.Protocol):

@@ -16,6 +16,7 @@ from cluster.ids import Endpoint
 from cluster.net.certificates import RenewableCertificates
 from cluster.net.tls_port import TlsPort
 from cluster.security.principal_rules import PrincipalRules
+from tests.unit.cluster.net.handshake_observer import FakeHandshakeObserver
 from tests.unit.cluster.security.certificate_authority import Authority, Issued
 
 AUTHORITY, UNTRUSTED_CA = Authority(), Authority("stranger")
@@ -55,30 +56,6 @@ class Echo(asyncio.BufferedProtocol):
 
 #: The TLS alert that lets a plaintext client detect that the port requires TLS.
 ALERT = b"\x15\x03\x03\0\x02\x02\x0a"
-
-
-class FakeHandshakeObserver:
-    def __init__(self) -> None:
-        self.warnings: asyncio.Queue[str] = asyncio.Queue()
-        self.count = 0
-        self.full = False
-        self.is_worth_waiting = False
-
-    def must_wait(self, listener: str, host: str) -> bool:
-        return self.full and self.is_worth_waiting
-
-    def has_capacity(self, listener: str, host: str) -> bool:
-        return not self.full
-
-    def on_handshake(self, client: str, listener: str, host: str) -> bool:
-        self.count += not self.full
-        return not self.full
-
-    def on_handshake_failure(self, listener: str, host: str) -> None:
-        self.count -= 1
-
-    def warn(self, text: str) -> None:
-        self.warnings.put_nowait(text)
 
 
 class TlsRig:

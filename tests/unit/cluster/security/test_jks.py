@@ -13,7 +13,7 @@ from cluster.config.tls import CertificateStores, Store
 from cluster.config.values import ConfigError
 from cluster.net.certificates import read_stores
 from cluster.net.key_stores import read_ca_certificates, read_key_pair
-from tests.unit.cluster.net.test_key_stores import ALICE, AUTHORITY, server
+from tests.unit.cluster.net.client_certificates import ALICE, AUTHORITY, server
 from tests.unit.cluster.security.certificate_authority import shake_hands
 
 needs_keytool = pytest.mark.skipif(shutil.which("keytool") is None, reason="needs the keytool of a JDK")

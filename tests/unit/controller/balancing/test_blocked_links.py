@@ -12,7 +12,7 @@ from cluster.metadata.releases import V0_7
 from controller.balancing.blocked_links import Link, brokers_to_relieve, choose_successors
 from controller.balancing.leader_balancer import RebalanceSettings
 from tests.fakes.virtual_loop import run
-from tests.unit.controller.balancing.test_leader_balancer import _leader, _rig
+from tests.unit.controller.balancing.rig import _leader, _rig
 from tests.unit.controller.world import World, incarnation
 
 KEY = TopicPartition("t", 0)

@@ -7,7 +7,7 @@ import pytest
 from cluster.metadata.messages import Heartbeat, Impairments
 from controller.balancing.leader_balancer import RebalanceSettings
 from tests.fakes.virtual_loop import run
-from tests.unit.controller.balancing.test_leader_balancer import _leader, _rig
+from tests.unit.controller.balancing.rig import _leader, _rig
 from tests.unit.controller.world import incarnation
 
 OUT = {"impairments": Impairments(is_out_of_descriptors=True)}

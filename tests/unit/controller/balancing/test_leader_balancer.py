@@ -7,28 +7,11 @@ import pytest
 
 from cluster.ids import TopicPartition, Uuid
 from cluster.metadata.commands import AlterPartitions
-from cluster.metadata.image import MetadataImage
-from controller.balancing.leader_balancer import Rebalancer, RebalanceSettings
+from controller.balancing.leader_balancer import RebalanceSettings
 from controller.balancing.preferred_leaders import MOVES_MAX, partitions_to_move
-from controller.machine import ControllerMachine
-from controller.proposals import Proposer, StampDefaults
-from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
-from tests.sim.host import SimRng
-from tests.unit.controller.fakes import Group
+from tests.unit.controller.balancing.rig import _away, _leader, _rig
 from tests.unit.controller.world import World
-
-
-def _away(partitions: int = 1) -> World:
-    """Return a world in which the preferred leader, broker 1, was fenced and is back in the ISR as a follower."""
-    world = World()
-    world.start(1, 2)
-    world.create("t", *[(1, 2)] * partitions)
-    world.fence(1)
-    world.unfence(1)
-    for number in range(partitions):
-        world.alter("t", (1, 2), number)
-    return world
 
 
 def test_a_partition_moves_to_its_in_sync_preferred_leader() -> None:
@@ -60,37 +43,6 @@ def test_one_pass_moves_a_bounded_number() -> None:
     items = tuple(world.alteration("t", (1, 2), number) for number in range(MOVES_MAX + 5))
     world.do(AlterPartitions(broker_id=2, broker_epoch=world.epoch(2), partitions=items))
     assert len(partitions_to_move(world.image, 0)) == MOVES_MAX
-
-
-class _Observer:
-    def __init__(self) -> None:
-        self.rebalancer: Rebalancer | None = None
-
-    def on_entry(self, entry: object, image: MetadataImage) -> None:
-        assert self.rebalancer is not None
-        self.rebalancer.on_image(image)
-
-    def on_snapshot(self, image: MetadataImage) -> None:
-        pass
-
-
-def _leader(machine: ControllerMachine) -> int:
-    topic = machine.image.topic("t")
-    assert topic is not None
-    return topic.partitions[0].leader
-
-
-def _rig(settings: RebalanceSettings) -> tuple[ControllerMachine, Rebalancer]:
-    """Return a machine in the state of `_away`, and a rebalancer for it."""
-    observer = _Observer()
-    machine = ControllerMachine(observer)
-    machine.restore(_away().machine.snapshot())
-    group = Group()
-    quorum = group.join(1, machine)
-    group.elect(1)
-    proposer = Proposer(quorum, LoopClock(), SimRng(0), StampDefaults(), lambda: machine.rules_in_force)
-    observer.rebalancer = Rebalancer(LoopClock(), proposer, settings)
-    return machine, observer.rebalancer
 
 
 def test_a_quick_pass_follows_a_new_controller_or_a_returned_broker() -> None:

@@ -11,7 +11,7 @@ from controller.raft.copy import copy_voter
 from controller.raft.settings import RaftSettings
 from tests.fakes.network import run
 from tests.unit.controller.raft.disk import VoterDisk
-from tests.unit.controller.raft.test_quorum import Cluster
+from tests.unit.controller.raft.quorum_cluster import Cluster
 
 SETTINGS = RaftSettings(snapshot_entries=10, retained_entries=2, scrub_interval_ms=500, append_entries_period_ms=300)
 

@@ -1,7 +1,6 @@
 """The segments that replicas have set aside are read as one log, of which only committed records are recovered."""
 
 import random
-from dataclasses import replace
 
 import pytest
 
@@ -10,44 +9,9 @@ from cluster.records.record import ControlType
 from cluster.storage import DELETED_SEGMENTS
 from node.salvage.deleted_log import find_log_directories
 from node.salvage.stray_log import Unavailable
-from tests.fakes.virtual_loop import run
-from tests.unit.broker.log.logs import SMALL, Broker, idempotent, marker, plain
-from tests.unit.broker.log.test_deleted_segments import VALUES, delete_topic, keep, recovered
-
-
-def replica(root, batches, segment_bytes, then=delete_topic):
-    """Write (offset, leader epoch, batch) to a log, and let `then` delete from it."""
-
-    async def scene():
-        broker = Broker(root, replace(SMALL, segment_bytes=segment_bytes, retention_ms=1000))
-        keep(broker)
-        for offset, epoch, batch in batches:
-            stamp(batch, offset, epoch)
-            broker.log.append_as_follower(batch)
-        broker.log.on_high_watermark(broker.log.log_end_offset)
-        then(broker)
-        broker.directory.files.settle_all()
-
-    run(scene)
-    return root
-
-
-def expire_up_to(*offsets):
-    def expire(broker):
-        for offset in offsets:
-            broker.directory.files.deleted_segments.running_ms += 1
-            broker.log.increment_log_start_offset(offset)
-            broker.log.delete_all_below_start()
-
-    return expire
-
-
-def files(root):
-    return sorted((root / DELETED_SEGMENTS).glob("*.segment"), key=lambda each: int(each.name.split("-")[-4]))
-
-
-def plain_batches(offsets, epoch=1):
-    return [(offset, epoch, plain(VALUES[offset])) for offset in offsets]
+from tests.unit.broker.log.deletions import VALUES, delete_topic, recovered
+from tests.unit.broker.log.logs import idempotent, marker, plain
+from tests.unit.node.salvage.replicas import expire_up_to, files, plain_batches, replica
 
 
 @pytest.mark.parametrize("seed", range(12))

@@ -4,8 +4,8 @@ import asyncio
 
 from cli.salvage.sending import send_committed
 from node.salvage.deleted_log import deleted_logs
-from tests.unit.broker.log.test_deleted_segments import VALUES
-from tests.unit.node.salvage.test_deleted_log import files, plain_batches, replica
+from tests.unit.broker.log.deletions import VALUES
+from tests.unit.node.salvage.replicas import files, plain_batches, replica
 from tests.unit.tools.backup.rig import KEY, Rig
 
 

@@ -13,8 +13,8 @@ from node.salvage.committed import CommittedBatches
 from node.salvage.recovery import reset_node
 from node.salvage.stray_log import open_stray
 from tests.fakes.virtual_loop import run
+from tests.unit.broker.log.deletions import VALUES, delete_topic, keep, recovered
 from tests.unit.broker.log.logs import PARTITION, SMALL, Broker, plain, records_of, remove_catalog
-from tests.unit.broker.log.test_deleted_segments import VALUES, delete_topic, keep, recovered
 
 pytestmark = [
     pytest.mark.parametrize("surplus_bytes", [20, 70, 9999]),

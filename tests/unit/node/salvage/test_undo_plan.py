@@ -7,8 +7,8 @@ from cli.salvage.undo_plan import Plan, space_needed
 from client.admin.cluster import LogDir
 from cluster.ids import TopicIdPartition, TopicPartition
 from node.salvage.deleted_log import deleted_logs
-from tests.unit.broker.log.test_deleted_segments import delete_topic
-from tests.unit.node.salvage.test_deleted_log import expire_up_to, plain_batches, replica
+from tests.unit.broker.log.deletions import delete_topic
+from tests.unit.node.salvage.replicas import expire_up_to, plain_batches, replica
 
 
 @pytest.mark.parametrize(

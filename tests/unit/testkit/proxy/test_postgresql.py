@@ -6,25 +6,9 @@ import pytest
 
 from testkit.proxy.postgresql import Session, is_postgresql
 from testkit.proxy.sink_requests import Effect
+from tests.unit.testkit.proxy.postgresql_messages import STARTUP, execute, message, prepare, query
 
-STARTUP = b"\0\0\0\x13\0\3\0\0user\0shop\0\0"
 SSL_REQUEST = (8).to_bytes(4) + (80877103).to_bytes(4)
-
-
-def message(kind, body=b""):
-    return kind + (len(body) + 4).to_bytes(4) + body
-
-
-def query(sql):
-    return message(b"Q", sql.encode() + b"\0")
-
-
-def prepare(name, sql):
-    return message(b"P", name + b"\0" + sql.encode() + bytes(3))
-
-
-def execute(name):
-    return message(b"B", b"\0" + name + bytes(7)) + message(b"E", bytes(5))
 
 
 @pytest.mark.parametrize(

@@ -6,24 +6,13 @@ from unittest.mock import AsyncMock, MagicMock
 import pytest
 
 from testkit.proxy.rules import Faults
-from testkit.proxy.sink_requests import read_request
 from testkit.verdict import scenarios
 from testkit.verdict.fields import Output
 from testkit.verdict.reference import Reference
 from testkit.verdict.scenarios import SCENARIOS, aims_of, missing_proof
-from testkit.verdict.sinks import SinkUse
 from testkit.verdict.tracing import Tracer
 from testkit.verdict.trial import Aim, Profile, Trial
-
-POST, GET, TEXT, TLS = b"POST /bills HTTP/1.1\r\n", b"GET /rates HTTP/1.1\r\n", b"insert into bills", b"\x17\x03\x03"
-
-
-def sinks_for(requests):
-    """Each request goes to a sink of its own: A, B and so on."""
-    uses = {name: SinkUse(name) for name in "ABC"[: len(requests)]}
-    for use, data in zip(uses.values(), requests, strict=True):
-        use.observe(read_request(data))
-    return uses
+from tests.unit.testkit.verdict.sinks import GET, POST, TEXT, TLS, sinks_for
 
 
 def aims(name, routes, dead_letters="", *requests):

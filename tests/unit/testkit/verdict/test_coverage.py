@@ -8,7 +8,7 @@ from testkit.verdict.findings import Finding, Verdict
 from testkit.verdict.reference import make_reference
 from testkit.verdict.report import Result
 from testkit.verdict.tracing import Tracer
-from tests.unit.testkit.verdict.test_aims import POST, TEXT, TLS, sinks_for
+from tests.unit.testkit.verdict.sinks import POST, TEXT, TLS, sinks_for
 
 
 def lines(hit_topics=("bills",), **options):

@@ -13,7 +13,7 @@ from testkit.proxy.sink_requests import read_request
 from testkit.verdict import scenarios, trial
 from testkit.verdict.traffic import ProgramStart
 from testkit.verdict.trial import Aim, Profile, Trial
-from tests.unit.testkit.verdict.test_aims import POST, sinks_for
+from tests.unit.testkit.verdict.sinks import POST, sinks_for
 
 
 def new_stage():

@@ -8,7 +8,7 @@ from testkit.proxy.postgresql import Session
 from testkit.proxy.sink_requests import read_request
 from testkit.verdict.coverage import untested_at_sinks
 from testkit.verdict.sinks import SinkUse, parse_sink
-from tests.unit.testkit.proxy.test_postgresql import STARTUP, query
+from tests.unit.testkit.proxy.postgresql_messages import STARTUP, query
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ import pytest
 from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.messages.produce import PRODUCE
 from tests.unit.client.fake_cluster import answer_produce
-from tests.unit.client.producer.test_producer import refusal
+from tests.unit.client.producer.rig import refusal
 from tests.unit.tools.console.scanning import console, fake_session
 from tools.console import file_loads
 from tools.console.app import ROUTES

@@ -15,7 +15,7 @@ from cluster.wire.messages.backup import RestoreBatchesRequest
 from cluster.wire.messages.topics import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from cluster.wire.messages.transactions import WriteTxnMarkersRequest
 from tests.unit.broker.api.rig import Broker, cluster_image, partition_image, topic_id
-from tests.unit.broker.api.transactions.test_txn_markers import marker
+from tests.unit.broker.api.transactions.markers import marker
 from tests.unit.broker.replication.rig import Stream, content, image, replica
 from tests.unit.tools.backup.rig import batch_at
 

@@ -16,9 +16,8 @@ from cluster.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
 from cluster.wire.messages.offsets import OffsetFetchRequest
 from cluster.wire.messages.transactions import InitProducerIdRequest
 from cluster.wire.schema import Api
-from tests.unit.broker.api.guards.guarded import GuardedBroker
+from tests.unit.broker.api.guards.guarded import GuardedBroker, codes
 from tests.unit.broker.api.guards.requests import SECRET, TOPIC, sample_requests
-from tests.unit.broker.api.guards.test_guards import codes
 from tests.unit.broker.api.rig import topic_id, turn
 from tests.unit.broker.network.wire_rig import on_loop
 from tests.unit.broker.peer_state.rig import FENCING_MS, OVERDUE_MS, find_all_down, peer_table

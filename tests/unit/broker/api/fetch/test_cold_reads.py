@@ -8,8 +8,7 @@ from broker.log.config import LogConfig
 from broker.log.files import FileCache
 from tests.fakes.virtual_loop import run
 from tests.sim.disk import Medium, SimDisk
-from tests.unit.broker.api.fetch.test_fetch import fetch_request, offsets, partitions_of, put
-from tests.unit.broker.api.fetch.test_list_offsets import asked
+from tests.unit.broker.api.fetch.rig import asked, fetch_request, offsets, partitions_of, put
 from tests.unit.broker.api.rig import WALL_MS, Broker, cluster_image, partition_image
 
 DISK_S = 3

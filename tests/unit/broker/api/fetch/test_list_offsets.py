@@ -17,14 +17,13 @@ from cluster.errors import ErrorCode
 from cluster.records.record import NewRecord, build_batch
 from cluster.wire.messages.list_offsets import (
     EpochEndOffset,
-    ListOffsetsPartition,
     ListOffsetsPartitionResponse,
     ListOffsetsRequest,
-    ListOffsetsTopic,
     OffsetForLeaderEpochRequest,
     OffsetForLeaderPartition,
     OffsetForLeaderTopic,
 )
+from tests.unit.broker.api.fetch.rig import asked
 from tests.unit.broker.api.rig import WALL_MS, Broker, batch, cluster_image, commit, partition_image
 
 
@@ -39,13 +38,6 @@ def broker_with(directory: Path) -> Broker:
         partition.leading().append(build_batch(records), 1, WALL_MS)
     commit(partition)
     return broker
-
-
-def asked(timestamp: int, *, epoch: int = -1, isolation_level: int = 0, topic: str = "t") -> ListOffsetsRequest:
-    item = ListOffsetsPartition(partition_index=0, timestamp=timestamp, current_leader_epoch=epoch)
-    return ListOffsetsRequest(
-        replica_id=-1, isolation_level=isolation_level, topics=[ListOffsetsTopic(name=topic, partitions=[item])]
-    )
 
 
 def found(broker: Broker, request: ListOffsetsRequest, version: int = 9) -> ListOffsetsPartitionResponse:

@@ -16,7 +16,7 @@ from cluster.errors import ErrorCode
 from cluster.security.acls import AclOperation, AclResourceType
 from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic, ForgottenTopic, PartitionData
 from tests.unit.broker import unprotected
-from tests.unit.broker.api.fetch.test_fetch import broker_with, fetch_request, offsets, put
+from tests.unit.broker.api.fetch.rig import broker_with, fetch_request, offsets, put
 from tests.unit.broker.api.guards.guarded import AUTHORIZER, GuardedBroker, entry
 from tests.unit.broker.api.rig import Broker, partition_image, turn
 from tests.unit.broker.network.wire_rig import on_loop

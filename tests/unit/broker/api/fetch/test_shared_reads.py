@@ -9,7 +9,7 @@ from broker.log.files import waiting as blocking
 from broker.log.read.reader import SENDFILE_SIZE_MIN
 from cluster.errors import ErrorCode
 from cluster.host.disk import HostFile
-from tests.unit.broker.api.fetch.test_fetch import SIZE, broker_with, fetch_request, offsets, partitions_of, put
+from tests.unit.broker.api.fetch.rig import SIZE, broker_with, fetch_request, offsets, partitions_of, put
 from tests.unit.broker.api.rig import WALL_MS, batch, turn
 from tests.unit.broker.network.wire_rig import on_loop
 

@@ -1,7 +1,7 @@
 """A broker with an authorizer, a coordinator of groups, and users."""
 
 import asyncio
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -26,8 +26,10 @@ from cluster.metadata.image import MetadataImage
 from cluster.metadata.topic_names import TRANSACTION_STATE
 from cluster.security.acls import Acl, AclOperation, AclResourceType, PatternType, Permission
 from cluster.security.principals import user
-from cluster.wire.schema import Request
+from cluster.wire.messages.offsets import OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic
+from cluster.wire.schema import Request, Struct
 from tests.unit.broker import unprotected
+from tests.unit.broker.api.guards.requests import SECRET, TOPIC
 from tests.unit.broker.api.rig import BROKER_ID, Nobody, cluster_image, partition_image
 from tests.unit.broker.coordinator.runtime_rig import OFFSETS, Rig
 
@@ -153,3 +155,31 @@ class GuardedBroker(Rig):
     def _refuse_transactions(self) -> None:
         while self.txn_verifier.pending:
             self.txn_verifier.answer(ErrorCode.INVALID_TXN_STATE)
+
+
+def codes(response: Any) -> Iterator[ErrorCode]:
+    """Yield every error code in a response, at any depth."""
+    if isinstance(response, Struct):
+        for name in response.rows:
+            value = getattr(response, name)
+            if name.endswith("error_code"):
+                yield ErrorCode(value)
+            else:
+                yield from codes(value)
+    elif isinstance(response, list | tuple):
+        for item in response:
+            yield from codes(item)
+
+
+async def guarded(directory: Path, *acls: Acl, topics: Sequence[str] = (TOPIC, SECRET)) -> GuardedBroker:
+    broker = GuardedBroker(directory, topics)
+    await broker.start()
+    broker.allow(*acls)
+    return broker
+
+
+async def commit_offsets(broker: GuardedBroker, group: str, *topics: str) -> None:
+    committed = OffsetCommitRequestPartition(partition_index=0, committed_offset=1)
+    named = [OffsetCommitRequestTopic(name=name, partitions=[committed]) for name in topics]
+    response = await broker.answer("admin", OffsetCommitRequest(group_id=group, topics=named), 8)
+    assert set(codes(response)) == {ErrorCode.NONE}

@@ -17,9 +17,8 @@ from cluster.security.acls import (
 from cluster.wire.messages.access_checks import AccessQuestion, CheckedAccess
 from cluster.wire.messages.acls import DescribeAclsRequest
 from cluster.wire.messages.transactions import InitProducerIdRequest
-from tests.unit.broker.api.guards.guarded import AUTHORIZER, HOST, GuardedBroker, entry
+from tests.unit.broker.api.guards.guarded import AUTHORIZER, HOST, GuardedBroker, codes, entry
 from tests.unit.broker.api.guards.requests import GROUP, REFUSALS, TOPIC, TRANSACTION, sample_requests
-from tests.unit.broker.api.guards.test_guards import codes
 from tests.unit.broker.api.rig import topic_id
 from tests.unit.broker.network.wire_rig import on_loop
 from tools.reports.access import cures, left_out_text

@@ -1,6 +1,6 @@
 """Authorization of every API, for users with no rights, read rights, write rights and all rights."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -17,7 +17,7 @@ from cluster.errors import ErrorCode
 from cluster.ids import Uuid
 from cluster.metadata.results import CreatedTopic, TopicsCreated
 from cluster.records.record import NewRecord, build_batch
-from cluster.security.acls import CLUSTER_NAME, Acl, AclOperation, AclResourceType, PatternType, Permission
+from cluster.security.acls import CLUSTER_NAME, AclOperation, AclResourceType, PatternType, Permission
 from cluster.security.principals import node, user
 from cluster.wire.messages.cluster_admin import DescribeClusterRequest
 from cluster.wire.messages.consumer_groups import ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest
@@ -30,9 +30,6 @@ from cluster.wire.messages.metadata import (
     MetadataResponseTopic,
 )
 from cluster.wire.messages.offsets import (
-    OffsetCommitRequest,
-    OffsetCommitRequestPartition,
-    OffsetCommitRequestTopic,
     OffsetFetchRequest,
     OffsetFetchRequestGroup,
     OffsetFetchRequestTopic,
@@ -49,25 +46,10 @@ from cluster.wire.messages.transactions import (
     WritableTxnMarkerTopic,
     WriteTxnMarkersRequest,
 )
-from cluster.wire.schema import Struct
-from tests.unit.broker.api.guards.guarded import GuardedBroker, entry
+from tests.unit.broker.api.guards.guarded import GuardedBroker, codes, commit_offsets, entry, guarded
 from tests.unit.broker.api.guards.requests import GROUP, NOTHING, REFUSALS, RIGHTS, SECRET, TOPIC, sample_requests
 from tests.unit.broker.api.rig import Awaited, topic_id, turn
 from tests.unit.broker.network.wire_rig import on_loop
-
-
-def codes(response: Any) -> Iterator[ErrorCode]:
-    """Yield every error code in a response, at any depth."""
-    if isinstance(response, Struct):
-        for name in response.rows:
-            value = getattr(response, name)
-            if name.endswith("error_code"):
-                yield ErrorCode(value)
-            else:
-                yield from codes(value)
-    elif isinstance(response, list | tuple):
-        for item in response:
-            yield from codes(item)
 
 
 def test_there_is_a_sample_request_for_every_api() -> None:
@@ -91,13 +73,6 @@ async def test_every_api_denies_the_same_users_as_apache_kafka(tmp_path: Path, w
         if REFUSALS.intersection(codes(response)) != expected:
             wrong.append(f"{query.request} v{query.version}: {response}")
     assert not wrong, "\n".join(wrong)
-
-
-async def guarded(directory: Path, *acls: Acl, topics: Sequence[str] = (TOPIC, SECRET)) -> GuardedBroker:
-    broker = GuardedBroker(directory, topics)
-    await broker.start()
-    broker.allow(*acls)
-    return broker
 
 
 def names_of(items: Iterable[Any]) -> list[str]:
@@ -372,13 +347,6 @@ def test_handlers_are_not_wrapped_without_an_authorizer(tmp_path: Path) -> None:
     broker = GuardedBroker(tmp_path, (TOPIC,), settings={})
     wrapped = [route.api.name for route in broker.table.values() if isinstance(route.handle, partial)]
     assert set(wrapped) == {"Fetch", "AddOffsetsToTxn", "AddPartitionsToTxn", "EndTxn"}, "for other purposes"
-
-
-async def commit_offsets(broker: GuardedBroker, group: str, *topics: str) -> None:
-    committed = OffsetCommitRequestPartition(partition_index=0, committed_offset=1)
-    named = [OffsetCommitRequestTopic(name=name, partitions=[committed]) for name in topics]
-    response = await broker.answer("admin", OffsetCommitRequest(group_id=group, topics=named), 8)
-    assert set(codes(response)) == {ErrorCode.NONE}
 
 
 @on_loop

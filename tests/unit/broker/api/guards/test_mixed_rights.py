@@ -16,7 +16,7 @@ from cluster.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
 from cluster.wire.messages.offsets import OFFSET_FETCH
 from cluster.wire.messages.share_groups import DESCRIBE_SHARE_GROUP_OFFSETS
 from cluster.wire.schema import Struct
-from tests.unit.broker.api.guards.guarded import HOST, GuardedBroker, entry
+from tests.unit.broker.api.guards.guarded import HOST, GuardedBroker, codes, commit_offsets, entry
 from tests.unit.broker.api.guards.requests import (
     ALL,
     GROUP,
@@ -28,7 +28,6 @@ from tests.unit.broker.api.guards.requests import (
     TRANSACTION,
     sample_requests,
 )
-from tests.unit.broker.api.guards.test_guards import codes, commit_offsets
 from tests.unit.broker.api.rig import topic_id
 from tests.unit.broker.network.wire_rig import on_loop
 

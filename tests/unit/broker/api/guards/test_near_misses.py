@@ -9,9 +9,8 @@ from broker.api.guards.table import GUARDS
 from cluster.security.acls import CLUSTER_NAME, AclOperation, AclResourceType, Permission
 from cluster.wire.messages import backup, share_fetch, share_groups
 from cluster.wire.messages.topics import DeleteTopicsRequest
-from tests.unit.broker.api.guards.guarded import entry
+from tests.unit.broker.api.guards.guarded import codes, entry, guarded
 from tests.unit.broker.api.guards.requests import GROUP, REFUSALS, SHARE_MEMBER, TOPIC, sample_requests
-from tests.unit.broker.api.guards.test_guards import codes, guarded
 from tests.unit.broker.api.rig import topic_id
 from tests.unit.broker.network.wire_rig import on_loop
 

@@ -7,7 +7,7 @@ from broker.log.config import LogConfig
 from broker.requests.responses import RequestContext
 from cluster.errors import ErrorCode, KafkaError
 from cluster.records.batch import parse_header
-from tests.unit.broker.api.produce.test_produce import alone, one, only, replicated
+from tests.unit.broker.api.produce.rig import alone, one, only, replicated
 from tests.unit.broker.api.rig import batch, partition_image
 
 OK, RETRY, GAP = ErrorCode.NONE, ErrorCode.NOT_ENOUGH_REPLICAS, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER

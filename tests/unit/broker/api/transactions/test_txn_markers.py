@@ -10,12 +10,11 @@ from cluster.wire.messages.transactions import (
     DescribeProducersRequest,
     DescribeProducersTopic,
     ProducerState,
-    WritableTxnMarker,
-    WritableTxnMarkerTopic,
     WriteTxnMarkersRequest,
     WriteTxnMarkersResponse,
 )
 from tests.unit.broker.api.rig import WALL_MS, Broker, batch, cluster_image, commit, partition_image
+from tests.unit.broker.api.transactions.markers import marker
 
 
 @pytest.fixture
@@ -40,19 +39,6 @@ def broker(tmp_path: Path) -> Broker:
 def write(broker: Broker, producer_id: int, *, epoch: int = 0, sequence: int = 0) -> None:
     data = batch("x", producer_id=producer_id, producer_epoch=epoch, base_sequence=sequence, transactional=True)
     broker.replicas.append(broker.replicas.partition("t", 0), data, 1, WALL_MS, transaction_verified=True)
-
-
-def marker(
-    producer_id: int, *partitions: int, topic: str = "t", epoch: int = 1, version: int = 2, coordinator: int = 4
-):
-    return WritableTxnMarker(
-        producer_id=producer_id,
-        producer_epoch=epoch,
-        transaction_result=producer_id != 8,
-        topics=[WritableTxnMarkerTopic(name=topic, partition_indexes=partitions)],
-        coordinator_epoch=coordinator,
-        transaction_version=version,
-    )
 
 
 def codes(response: WriteTxnMarkersResponse) -> list[list[ErrorCode]]:

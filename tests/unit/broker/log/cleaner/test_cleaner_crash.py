@@ -7,20 +7,16 @@ import pytest
 from broker.log.append.validator import AppendOrigin
 from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
 from broker.log.cleaner.offset_map import OffsetMap
-from broker.log.log_dir import LogDir, open_log_dir
 from broker.log.partition_log import PartitionLog
 from cluster.records.record import ControlType, Record
-from tests.sim.disk import Medium, SimDisk
-from tests.sim.loop import Process, ProcessExit
+from tests.sim.loop import ProcessExit
 from tests.unit.broker.log.cleaner.compacted import carry_out, config, final_state, keyed
+from tests.unit.broker.log.cleaner.machine import Machine
 from tests.unit.broker.log.logs import (
-    CLUSTER,
-    DIRECTORY_ID,
     NOW,
     PARTITION,
     TOPIC_ID,
     at,
-    load_all,
     marker,
     read_bytes,
     records_of,
@@ -29,38 +25,6 @@ from tests.unit.broker.log.logs import (
 
 #: An upper bound on the disk operations in one cleaning of this log.
 CHANGES_MAX = 400
-
-
-class Machine:
-    """A log directory on a simulated disk that can lose unsynced writes."""
-
-    def __init__(self, seed: int) -> None:
-        self.medium = Medium(seed)
-        self.disk, self.directory = self._begin()
-
-    def _begin(self) -> tuple[SimDisk, LogDir]:
-        process = Process("broker-1", "machine-1")
-        disk = SimDisk(self.medium, process)
-
-        def crash() -> None:
-            process.alive = False
-            raise ProcessExit
-
-        process.crash = crash
-        return disk, open_log_dir(disk, cluster_id=CLUSTER, node_id=1, new_directory_id=DIRECTORY_ID)
-
-    def restart(self, *, power_loss: bool, changes: int | None = None) -> PartitionLog:
-        """Restart and load the log. Raises ProcessExit if startup makes more than `changes` disk changes."""
-        assert self.disk.process is not None
-        self.disk.process.alive = False
-        if power_loss:
-            self.medium.lose_power()
-        self.disk, self.directory = self._begin()
-        self.disk.countdown = changes
-        load_all(self.directory, config())
-        log = self.directory.logs[PARTITION]
-        log.on_high_watermark(log.log_end_offset)
-        return log
 
 
 def filled(machine: Machine) -> PartitionLog:

@@ -12,8 +12,8 @@ from cluster.records.record import NewRecord, build_batch
 from cluster.wire.messages import produce
 from cluster.wire.messages.groups import HEARTBEAT
 from tests.known_faults import KNOWN_FAULT, known_fault
-from tests.unit.client.consumer.test_group_consumer import A, B, run, settings
-from tests.unit.client.consumer.test_last_records import committed
+from tests.unit.client.consumer.rig import A, B, committed, run, settings
+from tests.unit.client.consumer.run.rig import add, until
 from tools.replay.dead_letters import dead_letter_of
 
 
@@ -21,15 +21,6 @@ def assigned(fake, *partitions, **more):
     consumer = Consumer(settings(fake), **more)
     consumer.assign(partitions or [A])
     return consumer
-
-
-def add(fake, keys, value=b"v", partition=0):
-    fake.topics["orders"].logs[partition].append(build_batch([NewRecord(key, value, 1000) for key in keys]))
-
-
-async def until(condition):
-    while not condition():  # noqa: ASYNC110
-        await asyncio.sleep(0.002)
 
 
 async def ignore(_record):
