@@ -209,11 +209,11 @@ new-seeds: $(VENV)/development
 ## simulate the 200 outages of today; COUNT=n JOBS=n DAY=n
 new-outages: $(VENV)/development
 	BLUMFELD_FIRST_OUTAGE=$$(($(DAY) * 200)) BLUMFELD_OUTAGES=$(or $(COUNT),200) \
-		$(BIN)/pytest -n $(or $(JOBS),1) tests/sim/test_guarantees.py -k test_no_outage
+		$(BIN)/pytest -n $(or $(JOBS),1) tests/sim/replication/test_guarantees.py -k test_no_outage
 
 ## break one rule at a time and show which check of the gate detects it; PICK=name
 mutants: $(VENV)/development
-	@PYTHONHASHSEED=0 BLUMFELD_TEST_LEVEL=gate $(BIN)/python -m tests.sim.mutants $(PICK)
+	@PYTHONHASHSEED=0 BLUMFELD_TEST_LEVEL=gate $(BIN)/python -m tests.sim.mutation.mutants $(PICK)
 
 ## the share of each package's functions that the gate's generated tests enter
 entered: $(VENV)/development
@@ -358,7 +358,7 @@ $(COMPILED_BUILD)/ready $(TESTED_BUILD)/ready: pyproject.toml setup.py $(SOURCES
 	@touch $@
 
 # The compiled simulation is used only if sample seeds take the same steps in it as in plain Python.
-$(COMPILED_SIM)/ready: $(VENV)/development $(SOURCES) $(wildcard tests/sim/*.py)
+$(COMPILED_SIM)/ready: $(VENV)/development $(SOURCES) $(wildcard tests/sim/*.py tests/sim/*/*.py)
 	@rm -rf $(COMPILED_SIM)
 	@echo "compiling the simulation into $(COMPILED_SIM), in two to three minutes ..."
 	@$(BIN)/python -m tests.sim.compile $(COMPILED_SIM)

@@ -12,7 +12,7 @@ import sys
 import time
 
 from deploy.containers import docker, wait_until
-from tests.e2e.consoles import Console
+from tests.e2e.commands.consoles import Console
 from tests.e2e.harness import Load, blumfeld, describe_partitions
 
 TOPIC = "failover"

@@ -51,7 +51,7 @@ print(*itertools.islice(filter(is_free, range(18000, 19000)), 5))')
 export PORT_1 PORT_2 PORT_3 CONSOLE_PORT REGISTRY_PORT
 page=$(sed -n '/^cd deploy/,/^```/p' docs/deployment.md | sed '$d')
 quietly "$WORK/page.log" env -u COMPOSE_FILE bash -eo pipefail -c "$page" </dev/null
-"$PYTHON" -m tests.e2e.shown_output docs/deployment.md "$WORK/page.log"
+"$PYTHON" -m tests.e2e.manual.shown_output docs/deployment.md "$WORK/page.log"
 readme=$(sed -n '/^cd deploy/,/^```/p' README.md | sed '$d')
 quietly "$WORK/readme.log" env -u COMPOSE_FILE bash -eo pipefail -c "$readme" </dev/null
 grep -x hello "$WORK/readme.log"
@@ -86,7 +86,7 @@ echo "$SECONDS s  all containers are healthy"
 register() {
   quietly "$WORK/registry.log" "$PYTHON" -c '
 import sys
-from tests.e2e.test_registry import call, record
+from tests.e2e.registry.registry_calls import call, record
 response = call(f"http://127.0.0.1:{sys.argv[1]}/subjects/orders-value/versions", "POST", schema=record())
 assert response == {"id": 1}, response' "$REGISTRY_PORT"
 }
@@ -116,7 +116,7 @@ if [ "${BLUMFELD_TEST_LEVEL:-}" = gate ]; then
   exit
 fi
 
-git archive -o "$WORK/released.tar" "$("$PYTHON" -c 'from tests.e2e.test_upgrade import LAST_RELEASE; print(LAST_RELEASE)')"
+git archive -o "$WORK/released.tar" "$("$PYTHON" -c 'from tests.releases import LAST_RELEASE; print(LAST_RELEASE)')"
 quietly "$WORK/released.log" docker build -t blumfeld-released -f deploy/Dockerfile \
   --build-arg BASE --build-arg BLUMFELD_COMPILE=0 - <"$WORK/released.tar"
 lives "${LIVES:-sample}"

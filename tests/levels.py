@@ -67,40 +67,45 @@ _UNTIMED_UNITS = _in(
 #: Large tables of cases. In the gate, the seeds that kill the mutants have lasting faults and nodes that differ.
 _LONG_STORIES = _in(
     "sim",
-    """test_lasting.py::test_the_cluster_goes_on_beside_each_kind_of_lasting_fault
-    test_differing_nodes.py::test_one_wrong_value_does_no_harm test_setting_ranges.py
-    test_backups.py::test_a_fault_that_is_planted_in_the_backup_is_found
-    test_registries.py::test_a_fault_that_is_planted_in_the_registry_is_found
-    test_console_figures.py::test_a_bug_that_is_planted_in_the_lists_is_found
-    test_search_and_replay.py::test_a_search_that_ends_at_an_empty_poll_is_found
-    test_quorum_storms.py::test_storms_make_voters_of_the_unmodified_library_apply_different_commands""",
+    """lasting/test_lasting.py::test_the_cluster_goes_on_beside_each_kind_of_lasting_fault
+    settings/test_differing_nodes.py::test_one_wrong_value_does_no_harm settings/test_setting_ranges.py
+    tools/test_backups.py::test_a_fault_that_is_planted_in_the_backup_is_found
+    tools/test_registries.py::test_a_fault_that_is_planted_in_the_registry_is_found
+    tools/test_console_figures.py::test_a_bug_that_is_planted_in_the_lists_is_found
+    tools/test_search_and_replay.py::test_a_search_that_ends_at_an_empty_poll_is_found
+    controller/test_quorum_storms.py::test_storms_make_voters_of_the_unmodified_library_apply_different_commands""",
 )
 _OLDER_UPGRADES = tuple(
-    f"tests/e2e/test_upgrade.py::test_old_and_new_nodes_replicate_and_nothing_is_lost[{case}]"
+    f"tests/e2e/releases/test_upgrade.py::test_old_and_new_nodes_replicate_and_nothing_is_lost[{case}]"
     for case in ("certificates", "static-voters")
 )
 #: The rows of the guarantees, every stored format, and the code that no simulation runs: sockets, TLS, threads, HTTP.
 _MAIN_E2E = _in(
     "e2e",
-    """test_slow_nodes.py test_upgrade.py test_every_file.py test_certificate_renewal.py test_shared_quota.py
-    test_features_together.py::test_all_features test_format9.py test_format10.py test_format11.py
-    test_several_brokers.py::test_a_dead_or_unmounted_disk_stops_only_its_own_roles_until_it_is_back_or_replaced
-    test_store_and_backup.py::test_a_restore_names_missing_records
-    test_failover.py::test_a_paused_leader_acknowledges_nothing_and_truncates_its_divergent_log
-    test_format1.py test_format2.py test_format3.py test_format4.py test_format5.py test_format6.py test_format7.py
-    test_format8.py test_second_start.py test_client_applications.py test_rest_proxy.py test_logins.py test_acls.py
-    test_generated_pytest_runs.py test_default_cluster.py test_testing_page.py test_quiet_logs.py
-    test_secured_test_clusters.py test_violations.py
-    test_injected_failures.py::test_default_consumers_move_to_the_new_leader[cut-elsewhere]
-    test_generated_stubs.py test_first_pages.py test_harness.py
-    test_copies.py::test_every_command_is_compared_or_has_a_reason
-    test_copies.py::test_a_copy_answers_like_its_source[0-by_backup]""",
+    """replication/test_slow_nodes.py releases/test_upgrade.py storage/test_every_file.py
+    security/test_certificate_renewal.py security/test_shared_quota.py
+    nodes/test_features_together.py::test_all_features releases/test_format9.py releases/test_format10.py
+    releases/test_format11.py
+    nodes/test_several_brokers.py::test_a_dead_or_unmounted_disk_stops_only_its_own_roles_until_it_is_back_or_replaced
+    storage/test_store_and_backup.py::test_a_restore_names_missing_records
+    replication/test_failover.py::test_a_paused_leader_acknowledges_nothing_and_truncates_its_divergent_log
+    releases/test_format1.py releases/test_format2.py releases/test_format3.py releases/test_format4.py
+    releases/test_format5.py releases/test_format6.py releases/test_format7.py releases/test_format8.py
+    nodes/test_second_start.py client/test_client_applications.py rest/test_rest_proxy.py security/test_logins.py
+    security/test_acls.py testkit/test_generated_pytest_runs.py commands/test_default_cluster.py
+    manual/test_testing_page.py nodes/test_quiet_logs.py testkit/test_secured_test_clusters.py
+    nodes/test_violations.py
+    replication/test_injected_failures.py::test_default_consumers_move_to_the_new_leader[cut-elsewhere]
+    nodes/test_generated_stubs.py manual/test_first_pages.py test_harness.py
+    copies/test_copies.py::test_every_command_is_compared_or_has_a_reason
+    copies/test_copies.py::test_a_copy_answers_like_its_source[0-by_backup]""",
 )
 _TOOLS_E2E = _in(
     "e2e",
-    """test_verdicts_for_services.py test_lost_records.py test_mirror.py test_mirror_stories.py test_migrating_page.py
-    test_backup.py test_busy_backup.py test_replay.py test_undo.py test_operations_page.py test_copies.py
-    test_generated_verdicts.py""",
+    """testkit/test_verdicts_for_services.py testkit/test_lost_records.py copies/test_mirror.py
+    copies/test_mirror_stories.py manual/test_migrating_page.py copies/test_backup.py copies/test_busy_backup.py
+    commands/test_replay.py storage/test_undo.py manual/test_operations_page.py copies/test_copies.py
+    testkit/test_generated_verdicts.py""",
 )
 #: Each foreign client writes, reads and joins a group; Kafka Streams runs; the responses are compared with Kafka's.
 _EACH_CLIENT = _in(
@@ -151,7 +156,7 @@ PIECES = (
         may_skip=False,
     ),
     Piece("tools-e2e", ALL, _BY_FILE, _TOOLS_E2E, packages=("curl", "postgresql"), needs_root=True),
-    Piece("feature-pairs", ALL, tests=_in("e2e", "test_features_together.py")),
+    Piece("feature-pairs", ALL, tests=_in("e2e", "nodes/test_features_together.py")),
     Piece("other-e2e", ALL, _BY_FILE, ("tests/e2e",), packages=("curl", "iptables", "prometheus"), needs_root=True),
     Piece(
         "last-release",

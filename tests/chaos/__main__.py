@@ -15,7 +15,7 @@ from tests.chaos.experiment import ROWS, TOPIC, experiment, table
 from tests.chaos.lab import Lab
 from tests.chaos.machine import NotAllowed
 from tests.chaos.schedules import generate_faults, run_schedule
-from tests.sim.schedule import format_schedule, parse_schedule
+from tests.sim.injection.schedule import format_schedule, parse_schedule
 
 FLUSH_BEFORE_ACK = {"flush.messages": "1"}
 

@@ -14,8 +14,8 @@ from typing import Final
 
 from tests.chaos.lab import NODES, Lab
 from tests.chaos.network import CLIENTS, Cut
+from tests.sim.injection.schedule import Fault, FaultKind, Target
 from tests.sim.scenario import draw
-from tests.sim.schedule import Fault, FaultKind, Target
 
 #: The fault kinds that a lab can inject without the LD_PRELOAD library.
 KINDS: Final = (

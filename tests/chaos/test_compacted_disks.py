@@ -9,7 +9,7 @@ from confluent_kafka import Producer
 
 from cluster.storage import RESERVE_FILE
 from tests.e2e.harness import blumfeld, running_cluster
-from tests.e2e.small_disks import NODES, data, small_disk
+from tests.e2e.storage.small_disks import NODES, data, small_disk
 
 
 @pytest.mark.smoke

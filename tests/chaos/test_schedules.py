@@ -7,7 +7,7 @@ import pytest
 from tests.chaos.experiment import TOPIC, experiment
 from tests.chaos.lab import Lab
 from tests.chaos.schedules import generate_faults, run_schedule
-from tests.sim.schedule import parse_schedule
+from tests.sim.injection.schedule import parse_schedule
 
 DURATION_S = 30.0
 #: Flush before acknowledging, so that no fault may lose an acknowledged record.

@@ -9,7 +9,7 @@ from blumfeld import Admin
 from node.registry import routes
 from tests.compare_release import facts, failures, work
 from tests.compare_release.facts import Observation, differences
-from tests.e2e.answers import commands
+from tests.e2e.copies.answers import commands
 from tests.guarantees import rows
 
 

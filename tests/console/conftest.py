@@ -3,7 +3,7 @@ import shutil
 
 import pytest
 
-from tests.e2e.consoles import cluster_with_console
+from tests.e2e.commands.consoles import cluster_with_console
 
 
 @pytest.fixture(scope="module")

@@ -15,7 +15,7 @@ import pytest
 
 from blumfeld.sync import Producer
 from tests.console.pages import button, expect, stat
-from tests.e2e.consoles import standalone_console
+from tests.e2e.commands.consoles import standalone_console
 
 AXE = Path(__file__).parents[2] / "build" / "axe-4.11"
 #: Address -> a text that shows that the page has loaded.

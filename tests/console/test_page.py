@@ -13,7 +13,7 @@ from blumfeld import Avro, SchemaRegistry, SchemaText
 from blumfeld.sync import Producer, ShareConsumer
 from cluster.errors import KafkaError
 from tests.console.pages import button, choose, expect, stat
-from tests.e2e.consoles import cluster_with_console, standalone_console
+from tests.e2e.commands.consoles import cluster_with_console, standalone_console
 from tests.e2e.harness import blumfeld, wait_for
 
 MARKUP = "<img src=x onerror=alert(1)>"

@@ -26,7 +26,7 @@ HEAVY_FILES = (
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     places = {name: place for place, name in enumerate(HEAVY_FILES)}
     here = Path(__file__).parent
-    items.sort(key=lambda item: places.get(item.path.name, len(places)) if item.path.parent == here else len(places))
+    items.sort(key=lambda item: places.get(item.path.name, len(places)) if here in item.path.parents else len(places))
 
 
 @pytest.fixture(scope="module", autouse=True)

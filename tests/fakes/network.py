@@ -5,9 +5,9 @@ from functools import partial
 
 from cluster.timeouts import Timeouts
 from tests.fakes import virtual_loop
-from tests.sim.loop import SimLoop
-from tests.sim.net import SimNet
-from tests.sim.wire import Network, Weather
+from tests.sim.simulator.loop import SimLoop
+from tests.sim.simulator.net import SimNet
+from tests.sim.simulator.wire import Network, Weather
 
 #: Runs a scenario on the loop that the network needs.
 run = partial(virtual_loop.run, loop_factory=SimLoop)

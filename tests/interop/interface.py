@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from copy import copy
 from typing import Self
 
-from tests.e2e.logins import MECHANISMS, Login
+from tests.e2e.security.logins import MECHANISMS, Login
 from tests.interop.corpus import CODECS, PARTITION_COUNT, Fetched, Record, partition_of
 
 REPLICATION_FACTOR = 3

@@ -7,7 +7,7 @@ codec) takes several calls. kcat cannot set timestamps or create topics.
 from collections.abc import Iterator, Sequence
 from itertools import groupby
 
-from tests.e2e.logins import CERTIFICATE, librdkafka
+from tests.e2e.security.logins import CERTIFICATE, librdkafka
 from tests.interop.corpus import Fetched, Headers, Record
 from tests.interop.interface import Client
 from tests.interop.programs import missing_program, run_program

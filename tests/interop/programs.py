@@ -17,7 +17,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from pathlib import Path
 
-from tests.e2e.logins import java
+from tests.e2e.security.logins import java
 from tests.interop.corpus import Fetched, Record
 from tests.interop.interface import REPLICATION_FACTOR, TIMEOUT_S, Client
 from tests.interop.jvm import KAFKA, TOOLS, shared_jvm

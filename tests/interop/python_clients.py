@@ -15,7 +15,7 @@ from confluent_kafka.cimpl import NewTopic
 from kafka.admin import KafkaAdminClient
 from kafka.admin import NewTopic as KafkaPythonNewTopic
 
-from tests.e2e import logins
+from tests.e2e.security import logins
 from tests.interop.corpus import PARTITION_COUNT, Fetched, Record
 from tests.interop.interface import REPLICATION_FACTOR, TIMEOUT_S, Client
 

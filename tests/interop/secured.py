@@ -7,9 +7,9 @@ from pathlib import Path
 
 from confluent_kafka.admin import AdminClient
 
-from tests.e2e.logins import CERTIFICATE, MECHANISMS, Login, librdkafka
-from tests.e2e.secured import secured_cluster
-from tests.e2e.token_issuer import AUDIENCE, TokenIssuer, token_issuer
+from tests.e2e.security.logins import CERTIFICATE, MECHANISMS, Login, librdkafka
+from tests.e2e.security.secured import secured_cluster
+from tests.e2e.security.token_issuer import AUDIENCE, TokenIssuer, token_issuer
 from tests.interop.apache_kafka import running_kafka
 from tests.unit.cluster.security.certificate_authority import Authority
 

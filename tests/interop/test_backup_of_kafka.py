@@ -8,7 +8,7 @@ from blumfeld.sync import Admin
 from client.admin.admin import NewTopic
 from client.offsets import OffsetAndMetadata
 from cluster.ids import TopicPartition
-from tests.e2e.backed_up_topics import bounds, read, write
+from tests.e2e.copies.backed_up_topics import bounds, read, write
 from tests.e2e.harness import blumfeld, running_cluster
 from tests.interop.apache_kafka import running_kafka
 

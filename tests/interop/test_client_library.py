@@ -17,8 +17,8 @@ from client.admin.groups import GroupDescription
 from client.config import Setting
 from client.producer.partitioner import crc32_partitioner, partition_for_key
 from cluster.errors import ErrorCode, KafkaError
+from tests.e2e.client.worker_programs import check_workers
 from tests.e2e.harness import running_cluster
-from tests.e2e.worker_programs import check_workers
 from tests.interop.apache_kafka import running_kafka
 from tests.interop.console import tool
 from tests.interop.programs import run_program

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.e2e.group_client import coordinator_of
+from tests.e2e.coordinators.group_client import coordinator_of
 from tests.e2e.harness import Cluster, running_cluster, wait_for
 from tests.interop.members import KINDS, Group, Kind, all_read, share
 from tests.interop.numbers import PARTITIONS, Numbers

@@ -13,10 +13,10 @@ from cluster.config.properties import render_properties
 from cluster.ids import TopicPartition
 from cluster.security.acls import AclOperation, AclResourceType
 from testkit.local.free_ports import free_ports
-from tests.e2e.backed_up_topics import bounds, read, write
+from tests.e2e.copies.backed_up_topics import bounds, read, write
+from tests.e2e.copies.mirroring import batches, following
 from tests.e2e.harness import blumfeld, running_cluster, wait_for
-from tests.e2e.logins import librdkafka
-from tests.e2e.mirroring import batches, following
+from tests.e2e.security.logins import librdkafka
 from tests.interop.apache_kafka import VERSION, running_kafka
 from tests.interop.secured import secured_blumfeld, secured_kafka
 from tests.unit.broker.api.guards.guarded import entry

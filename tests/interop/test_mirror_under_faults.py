@@ -17,9 +17,9 @@ from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from cluster.records.batch import parse_header
 from testkit.local.cluster import ClusterError
-from tests.e2e.backed_up_topics import bounds, read, write
+from tests.e2e.copies.backed_up_topics import bounds, read, write
+from tests.e2e.copies.mirroring import batches, following
 from tests.e2e.harness import blumfeld, describe_partitions, running_cluster, wait_for
-from tests.e2e.mirroring import batches, following
 from tests.interop.apache_kafka import VERSION, running_kafka_cluster
 from tests.interop.jvm import JAVA
 

@@ -14,7 +14,7 @@ from cluster.host.directory_store import DirectoryStore
 from cluster.seams import ObjectMissing, StoreError
 from tests.e2e.harness import BLUMFELD, Load, blumfeld, free_ports, read_all, running_cluster, wait_for
 from tests.interop.seaweed import KEY_ID, SECRET, running_seaweed
-from tests.sim.store import SimStore
+from tests.sim.simulator.store import SimStore
 
 QUICK = {"blumfeld.remote.upload.max.lag.ms": "1000", "remote.log.manager.task.interval.ms": "200"}
 TIERED = {"remote_storage_enable": "true", "retention_ms": "-1", "local_retention_ms": "500", "segment_ms": "1000"}

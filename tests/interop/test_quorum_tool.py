@@ -5,7 +5,7 @@ import re
 import pytest
 
 from tests.e2e.harness import wait_for
-from tests.e2e.served_nodes import served_nodes
+from tests.e2e.replication.served_nodes import served_nodes
 from tests.interop.clients import CLIENTS
 from tests.interop.programs import ProgramFailed, run_main
 from tests.interop.runs import need

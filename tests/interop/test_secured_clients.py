@@ -20,7 +20,7 @@ from confluent_kafka.admin import (
 )
 from confluent_kafka.cimpl import NewTopic
 
-from tests.e2e.logins import Login
+from tests.e2e.security.logins import Login
 from tests.interop.clients import CLIENTS
 from tests.interop.corpus import Record
 from tests.interop.interface import REPLICATION_FACTOR, TIMEOUT_S, Client

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.e2e.logins import java
+from tests.e2e.security.logins import java
 from tests.interop.clients import CLIENTS
 from tests.interop.jvm import ProgramResult, shared_jvm
 from tests.interop.runs import need

@@ -18,9 +18,10 @@ from multiprocessing.pool import AsyncResult
 from pathlib import Path
 from typing import Final
 
-from tests.sim import coverage, long_runs
+from tests.sim.checks import coverage
+from tests.sim.injection.schedule import format_schedule, parse_schedule
+from tests.sim.injection.shrink import shrink
 from tests.sim.lasting.scenario import draw_lasting
-from tests.sim.loop import PROCESS
 from tests.sim.run import Result, run
 from tests.sim.scenario import (
     Scenario,
@@ -32,8 +33,8 @@ from tests.sim.scenario import (
     draw_with_streams_group,
     with_differing_nodes,
 )
-from tests.sim.schedule import format_schedule, parse_schedule
-from tests.sim.shrink import shrink
+from tests.sim.seeds import long_runs
+from tests.sim.simulator.loop import PROCESS
 
 #: Every n-th seed runs twice, and both runs must have the same trace. A prime reaches every kind of seed.
 REPEAT_EVERY: Final = 23

@@ -14,7 +14,10 @@ from setuptools import setup
 
 ROOT = Path(__file__).resolve().parents[2]
 _PACKAGES = ("broker", "cli", "client", "cluster", "controller", "node", "testkit", "tests", "tools")
-_SIMULATOR = ("bounds", "disk", "host", "invariants", "loop", "net", "replicas", "tcp", "wire")
+_SIMULATOR = (
+    *(f"checks/{name}" for name in ("bounds", "invariants", "replicas")),
+    *(f"simulator/{name}" for name in ("disk", "host", "loop", "net", "tcp", "wire")),
+)
 _BUILD = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["blumfeld"]
 MODULES = [*_BUILD["compiled"], "tools/verify/history.py", *(f"tests/sim/{name}.py" for name in _SIMULATOR)]
 #: The simulated loop overrides asyncio's methods to return its own steps instead of handles.

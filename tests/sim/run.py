@@ -24,25 +24,25 @@ from broker.metadata.link import watch
 from client.admin import users
 from cluster.ids import TopicIdPartition
 from tests.invariants import fail_on_violations
-from tests.sim.access_changes import AccessChanges
-from tests.sim.balancing import Balancing
-from tests.sim.bounds import idle_tasks_max, running_tasks
-from tests.sim.counters import leaks
-from tests.sim.differing_inputs import DifferingNodes
-from tests.sim.faults import Injector
-from tests.sim.groups import REST_S
+from tests.sim.checks.bounds import idle_tasks_max, running_tasks
+from tests.sim.checks.counters import leaks
+from tests.sim.controller.access_changes import AccessChanges
+from tests.sim.controller.balancing import Balancing
+from tests.sim.coordinators.groups import REST_S
+from tests.sim.coordinators.streams_group import StreamsApplication
+from tests.sim.injection.faults import Injector
+from tests.sim.injection.rot import changed_batches, remaining_rot
 from tests.sim.lasting.phase import LastingPhase
-from tests.sim.late_news import LateNews
-from tests.sim.loop import Violation
-from tests.sim.mirroring import Mirroring
-from tests.sim.rot import changed_batches, remaining_rot
+from tests.sim.replication.late_news import LateNews
+from tests.sim.replication.unclean_elections import UncleanElections
 from tests.sim.scenario import Scenario
-from tests.sim.stored_topics import StoredTopics
-from tests.sim.streams_group import StreamsApplication
-from tests.sim.tiering import Tiering
-from tests.sim.unclean_elections import UncleanElections
+from tests.sim.settings.differing_inputs import DifferingNodes
+from tests.sim.simulator.loop import Violation
+from tests.sim.simulator.world import World
+from tests.sim.storage.stored_topics import StoredTopics
+from tests.sim.tiering.tiering import Tiering
+from tests.sim.tools.mirroring import Mirroring
 from tests.sim.workload import Workload
-from tests.sim.world import World
 from tools.mirror import switch
 from tools.verify.history import EXAMPLES_MAX, analyse
 
@@ -153,7 +153,7 @@ def _run(scenario: Scenario) -> Result:
 
 def _restore(tiering: Tiering, result: Result) -> None:
     # That module runs its clusters with this one.
-    from tests.sim.restores import restore_job
+    from tests.sim.tiering.restores import restore_job
 
     try:
         for is_consistent, (objects, was_swapped) in tiering.moments.items():

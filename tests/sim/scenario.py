@@ -9,8 +9,8 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from controller.raft.settings import RaftSettings
-from tests.sim.schedule import FILE_FAULTS, Fault, FaultKind, LastingFault, Target, format_schedule
-from tests.sim.wire import Weather
+from tests.sim.injection.schedule import FILE_FAULTS, Fault, FaultKind, LastingFault, Target, format_schedule
+from tests.sim.simulator.wire import Weather
 
 NODES: Final = (1, 2, 3)
 #: The machines of a second cluster have this in their names, in place of "node".

@@ -16,21 +16,21 @@ from cluster.records.batch import iterate_batches
 from cluster.records.record import decode_records
 from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData
 from cluster.wire.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
-from tests.sim.administrator import Administrator
-from tests.sim.clients import NAMES_ONLY, Client, create_topics
-from tests.sim.committers import Committer
-from tests.sim.copiers import TARGET_PLAN, Copying
-from tests.sim.faults import Injector
-from tests.sim.groups import Groups
-from tests.sim.history import FINAL, History
-from tests.sim.invariants import Observer
-from tests.sim.loop import Process, Violation
-from tests.sim.pipeliners import Pipeliner
-from tests.sim.producers import IdempotentProducer, LeaderOnlyProducer, Producer
+from tests.sim.checks.history import FINAL, History
+from tests.sim.checks.invariants import Observer
+from tests.sim.controller.administrator import Administrator
+from tests.sim.controller.voter_changes import change_voters
+from tests.sim.coordinators.committers import Committer
+from tests.sim.coordinators.copiers import TARGET_PLAN, Copying
+from tests.sim.coordinators.groups import Groups
+from tests.sim.injection.faults import Injector
+from tests.sim.queues.share_workers import ShareGroupLife
+from tests.sim.replication.pipeliners import Pipeliner
+from tests.sim.replication.producers import IdempotentProducer, LeaderOnlyProducer, Producer
 from tests.sim.scenario import CLIENT_MACHINES, Scenario
-from tests.sim.share_workers import ShareGroupLife
-from tests.sim.voter_changes import change_voters
-from tests.sim.world import World
+from tests.sim.simulator.clients import NAMES_ONLY, Client, create_topics
+from tests.sim.simulator.loop import Process, Violation
+from tests.sim.simulator.world import World
 
 FETCH_WAIT_MS: Final = 500
 _LATEST: Final = -1

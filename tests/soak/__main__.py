@@ -16,7 +16,7 @@ from cluster.config.properties import parse_assignments
 from testkit.local.cluster import load, secure
 from testkit.local.free_ports import free_ports
 from tests.e2e.harness import blumfeld, check_logs
-from tests.e2e.secured import lay_out
+from tests.e2e.security.secured import lay_out
 from tests.soak.figures import Figures
 from tests.soak.rounds import SETTINGS, Rounds
 from tests.soak.verdict import trends

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from tests.e2e.worker_programs import POISON
+from tests.e2e.client.worker_programs import POISON
 
 KEYS = 500
 #: So many consecutive records share a key. Only records that a worker holds at the same time can overtake each other.

@@ -8,7 +8,7 @@ import time
 from confluent_kafka import Producer
 
 from blumfeld.sync import Admin
-from tests.e2e import worker_programs
+from tests.e2e.client import worker_programs
 from tests.e2e.harness import read_all, wait_for
 from tests.soak.ledger import key_of, reconcile, value_of
 

@@ -55,8 +55,10 @@ def test_a_collected_test_without_a_piece_fails_the_run(tmp_path):
 @pytest.mark.long
 @pytest.mark.parametrize(("ci", "exit_code"), [("true", 1), ("", 0)])
 def test_a_skipped_row_of_the_guarantees_fails_the_gate(tmp_path, monkeypatch, ci, exit_code):
-    (tmp_path / "tests/e2e").mkdir(parents=True)
-    (tmp_path / "tests/e2e/test_upgrade.py").write_text("import pytest\ndef test_it(): pytest.skip('no history')")
+    (tmp_path / "tests/e2e/releases").mkdir(parents=True)
+    (tmp_path / "tests/e2e/releases/test_upgrade.py").write_text(
+        "import pytest\ndef test_it(): pytest.skip('no history')"
+    )
     monkeypatch.setenv("CI", ci)
     done = run_pytest(tmp_path, "--piece=main-e2e")
     assert done.returncode == exit_code

@@ -8,5 +8,5 @@ in random order, failing and slow handlers, rebalances and kills. These rules mu
 - A program that ends without an error repeats nothing, and commits everything.
 - Every call ends.
 
-`watched` has the model of `Consumer.trouble`, and tests/sim/test_consumer_health.py runs it.
+`watched` has the model of `Consumer.trouble`, and tests/sim/client/test_consumer_health.py runs it.
 """

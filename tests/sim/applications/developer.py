@@ -11,7 +11,7 @@ from itertools import count
 from client import AbortableError, Admin, Consumer, Producer
 from cluster.ids import Uuid, format_uuid
 from tests.sim.applications.site import GROUP
-from tests.sim.world import CLIENT_PORT
+from tests.sim.simulator.world import CLIENT_PORT
 
 _MAPPED_PORT = 19092
 _IDLE_MS = 5000

@@ -14,13 +14,13 @@ from client.network.client import Cluster
 from cluster.ids import TopicPartition
 from tests.sim.applications.cancellation import Cancellation, cancel_during
 from tests.sim.applications.delegation import WAYS
-from tests.sim.host import SimClock, SimRng
-from tests.sim.invariants import Observer
-from tests.sim.loop import PROCESS
+from tests.sim.checks.invariants import Observer
 from tests.sim.run import run_story
 from tests.sim.scenario import draw
-from tests.sim.wire import Weather
-from tests.sim.world import CLIENT_PORT, CONTROLLER_PORT, World
+from tests.sim.simulator.host import SimClock, SimRng
+from tests.sim.simulator.loop import PROCESS
+from tests.sim.simulator.wire import Weather
+from tests.sim.simulator.world import CLIENT_PORT, CONTROLLER_PORT, World
 
 STORM_S = 4
 #: The faults are much shorter, and the client's default timeouts longer.

@@ -5,12 +5,12 @@ import math
 from contextlib import ExitStack
 
 from cluster.ids import Endpoint
-from tests.sim.differing_inputs import set_clock
-from tests.sim.faults import DISK_TROUBLE_TAIL_S, ROLES, SLOWNESS
+from tests.sim.injection.faults import DISK_TROUBLE_TAIL_S, ROLES, SLOWNESS
+from tests.sim.injection.schedule import LastingKind
 from tests.sim.lasting.scenario import NODE_PORT
 from tests.sim.scenario import NODES
-from tests.sim.schedule import LastingKind
-from tests.sim.world import CONTROLLER_PORT
+from tests.sim.settings.differing_inputs import set_clock
+from tests.sim.simulator.world import CONTROLLER_PORT
 
 SMALL_DISK_BYTES = 16 * 2**20
 LINKS = (LastingKind.CUT, LastingKind.BROKER_PORT, LastingKind.CONTROLLER_PORT)

@@ -1,4 +1,4 @@
-"""Mutants that stay stuck while a fault lasts. `tests/sim/mutants.py` lists what must detect each."""
+"""Mutants that stay stuck while a fault lasts. `tests/sim/mutation/mutants.py` lists what must detect each."""
 
 from dataclasses import replace
 
@@ -8,8 +8,8 @@ from broker.replication.roles import LeaderRole
 from client.admin.health import Health
 from controller.balancing import leader_balancer
 from controller.balancing.leader_balancer import Rebalancer
+from tests.sim.injection.schedule import LastingFault, LastingKind
 from tests.sim.lasting.scenario import draw_lasting
-from tests.sim.schedule import LastingFault, LastingKind
 
 
 def seeds_with(kind):

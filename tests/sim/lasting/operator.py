@@ -12,9 +12,9 @@ from cli.cluster.health_view import health_text
 from cli.failures import CommandFailed
 from client.admin.health import check_health
 from cluster.errors import KafkaError
+from tests.sim.injection.schedule import LastingKind
 from tests.sim.lasting.faults import PROCESSES
-from tests.sim.real_clients import connect
-from tests.sim.schedule import LastingKind
+from tests.sim.simulator.real_clients import connect
 from tools.backup.calls import BackupAdmin
 
 log = logging.getLogger(__name__)

@@ -17,13 +17,13 @@ from typing import NamedTuple
 from cluster.ids import TopicPartition
 from cluster.metadata.records import NO_LEADER
 from cluster.metadata.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
-from tests.sim.copiers import TARGET
+from tests.sim.coordinators.copiers import TARGET
+from tests.sim.injection.schedule import LastingKind
 from tests.sim.lasting.faults import LastingFaults, shrink_disks
 from tests.sim.lasting.operator import Operator
 from tests.sim.lasting.probes import COMPACTED, EXPIRING, FILLING, Probes
 from tests.sim.lasting.waits import active_controller, reason_to_wait
-from tests.sim.loop import Violation
-from tests.sim.schedule import LastingKind
+from tests.sim.simulator.loop import Violation
 
 #: The limit for all that must go on, and for the end of all waits.
 PROGRESS_S = 90.0

@@ -11,8 +11,8 @@ from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from cluster.metadata.topic_names import INTERNAL_TOPICS
 from tests.sim.lasting.faults import SMALL_DISK_BYTES
-from tests.sim.loop import Violation
-from tests.sim.real_clients import connect
+from tests.sim.simulator.loop import Violation
+from tests.sim.simulator.real_clients import connect
 from tools.backup.calls import BackupAdmin
 
 #: Each broker leads one partition of this topic at first.

@@ -3,6 +3,7 @@
 import random
 from dataclasses import replace
 
+from tests.sim.injection.schedule import Fault, FaultKind, LastingFault, LastingKind
 from tests.sim.scenario import (
     GROUP_PROPERTIES,
     NODES,
@@ -13,7 +14,6 @@ from tests.sim.scenario import (
     draw_group,
     draw_without_share_group,
 )
-from tests.sim.schedule import Fault, FaultKind, LastingFault, LastingKind
 
 #: A firewall rule names a port, so the port must be the same after a restart.
 NODE_PORT = 9094

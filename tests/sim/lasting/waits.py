@@ -5,7 +5,7 @@ The simulation decides this from the faults that it has made, and not from what 
 
 from cluster.ids import Endpoint
 from tests.sim.scenario import NODES
-from tests.sim.world import CONTROLLER_PORT
+from tests.sim.simulator.world import CONTROLLER_PORT
 
 TOO_FEW = "too few healthy replicas"
 ONLY_COPY = "no healthy replica is known to have all records"

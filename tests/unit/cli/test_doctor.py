@@ -1,4 +1,4 @@
-"""Tests of `doctor`. tests/e2e/test_monitoring.py runs it on real clusters, also with TLS and logins."""
+"""Tests of `doctor`. tests/e2e/nodes/test_monitoring.py runs it on real clusters, also with TLS and logins."""
 
 import socket
 import time

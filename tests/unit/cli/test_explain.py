@@ -1,4 +1,4 @@
-"""Tests of the arguments and the output of `explain`. tests/e2e/test_monitoring.py runs it on a real cluster."""
+"""Tests of the arguments and the output of `explain`. tests/e2e/nodes/test_monitoring.py runs it on a real cluster."""
 
 from datetime import datetime
 

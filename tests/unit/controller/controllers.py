@@ -10,7 +10,7 @@ from cluster.seams import StateMachine
 from controller.server import ControllerServer, RunningQuorum
 from tests.fakes.clocks import LoopClock
 from tests.fakes.network import CalmNetwork
-from tests.sim.host import SimRng
+from tests.sim.simulator.host import SimRng
 from tests.unit.controller.fakes import Group, Spawner
 from tests.unit.controller.raft.disk import VoterDisk
 

@@ -16,7 +16,7 @@ from controller.raft.settings import RaftSettings
 from controller.server import ControllerServer
 from tests.fakes.clocks import LoopClock
 from tests.fakes.network import CalmNetwork, run
-from tests.sim.host import SimRng
+from tests.sim.simulator.host import SimRng
 from tests.unit.controller.raft.disk import VoterDisk
 
 

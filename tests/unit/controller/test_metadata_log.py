@@ -18,7 +18,7 @@ from controller.metadata_log import MetadataLog
 from tests.fakes.clocks import LoopClock
 from tests.fakes.network import CalmNetwork, run
 from tests.fakes.steps import result_of
-from tests.sim.net import WINDOW_BYTES
+from tests.sim.simulator.net import WINDOW_BYTES
 from tests.unit.controller.world import World
 
 

@@ -30,7 +30,7 @@ from cluster.wire.messages.offsets import (
 )
 from cluster.wire.schema import Request, Response
 from tests.fakes.clocks import ManualClock
-from tests.sim.host import SimRng
+from tests.sim.simulator.host import SimRng
 from tests.unit.broker import unprotected
 from tests.unit.broker.api.rig import (
     Awaited,

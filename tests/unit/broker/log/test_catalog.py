@@ -24,7 +24,7 @@ from broker.log.catalog.entry import (
     Timestamps,
 )
 from tests.fakes.virtual_loop import run
-from tests.sim.disk import Medium, SimDisk
+from tests.sim.simulator.disk import Medium, SimDisk
 from tests.unit.broker.log.logs import TOPIC_ID
 
 SMALL = st.integers(0, 3)

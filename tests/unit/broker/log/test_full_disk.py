@@ -5,7 +5,7 @@ import pytest
 from broker.log.log_dir import LogDir, open_log_dir
 from broker.log.partition_log import PartitionLog
 from cluster.records import batch
-from tests.sim.disk import Medium, SimDisk
+from tests.sim.simulator.disk import Medium, SimDisk
 from tests.unit.broker.log.logs import (
     CLUSTER,
     DIRECTORY_ID,

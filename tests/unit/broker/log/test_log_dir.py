@@ -12,7 +12,7 @@ from broker.log.files import FileCache
 from broker.log.log_dir import LogDir, WrongDirectory, open_log_dir
 from cluster.host.disk import HostDisk
 from cluster.ids import TopicPartition, Uuid
-from tests.sim.loop import ProcessExit
+from tests.sim.simulator.loop import ProcessExit
 from tests.unit.broker.log.cleaner.machine import Machine
 from tests.unit.broker.log.logs import (
     CLUSTER,

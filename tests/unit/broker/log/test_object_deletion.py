@@ -11,7 +11,7 @@ from cluster.bucket.bucket import Bucket
 from cluster.bucket.manifest import RemoteSegment
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.remote_log import RemoteLog
-from tests.sim.store import SimStore
+from tests.sim.simulator.store import SimStore
 
 ONE, TWO, THREE = map(names.number_name, (1, 2, 3))
 GONE, UNKNOWN = bytes(16), b"1" * 16

@@ -11,7 +11,7 @@ from broker.log.log_dir import LogDir, open_log_dir
 from broker.log.partition_log import PartitionLog
 from cluster.records.batch import stamp
 from cluster.records.record import ControlType
-from tests.sim.disk import Medium, SimDisk
+from tests.sim.simulator.disk import Medium, SimDisk
 from tests.unit.broker.log.logs import (
     CLUSTER,
     DIRECTORY_ID,

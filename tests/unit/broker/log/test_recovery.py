@@ -15,7 +15,7 @@ from broker.log.producers.state import WINDOW
 from broker.log.storage.scan import LogCorrupt
 from cluster.records.batch import iterate_batches
 from cluster.records.record import ControlType, Record
-from tests.sim.disk import SECTOR, Inode, Medium, SimDisk
+from tests.sim.simulator.disk import SECTOR, Inode, Medium, SimDisk
 from tests.unit.broker.log.logs import (
     CLUSTER,
     DIRECTORY_ID,

@@ -7,8 +7,8 @@ from broker.log.log_dir import open_log_dir
 from cluster.ids import TopicPartition
 from cluster.seams import WouldBlock
 from tests.fakes.virtual_loop import run
-from tests.sim.disk import Medium, SimDisk
-from tests.sim.loop import Process
+from tests.sim.simulator.disk import Medium, SimDisk
+from tests.sim.simulator.loop import Process
 from tests.unit.broker.log.logs import CLUSTER, DIRECTORY_ID, TOPIC_ID, plain, write_catalog
 from tests.unit.broker.maintenance.rig import stamped
 

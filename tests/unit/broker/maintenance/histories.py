@@ -7,7 +7,7 @@ from broker.log.catalog.exports import exported_files
 from cluster.records.batch import parse_header
 from cluster.records.record import ControlType, decode_records
 from cluster.storage import restore_file
-from tests.sim.disk import Folder, Inode, Medium
+from tests.sim.simulator.disk import Folder, Inode, Medium
 from tests.unit.broker.api.rig import partition_image
 from tests.unit.broker.log.cleaner.compacted import keyed
 from tests.unit.broker.log.logs import NOW, marker, write_catalog

@@ -24,8 +24,8 @@ from cluster.metadata.releases import CURRENT
 from cluster.records.batch import iterate_batches, stamp
 from cluster.seams import Unavailable
 from tests.fakes.clocks import LoopClock
-from tests.sim.disk import Medium, SimDisk
-from tests.sim.loop import Process, ProcessExit
+from tests.sim.simulator.disk import Medium, SimDisk
+from tests.sim.simulator.loop import Process, ProcessExit
 from tests.unit.broker import unprotected
 from tests.unit.broker.api.rig import cluster_image, partition_image
 from tests.unit.broker.log.cleaner.compacted import carry_out

@@ -17,7 +17,7 @@ from broker.log.integrity import lacks_derived_state
 from cluster.records.record import ControlType
 from cluster.seams import Unreadable
 from tests.fakes.virtual_loop import run
-from tests.sim.disk import Medium
+from tests.sim.simulator.disk import Medium
 from tests.unit.broker.log.cleaner.compacted import keyed, visible_in
 from tests.unit.broker.log.logs import NOW, at, marker
 from tests.unit.broker.maintenance.histories import DAY_MS, HARMS, put, replicas_on

@@ -10,7 +10,7 @@ import pytest
 from cluster.records.batch import CRC_START, HEADER_SIZE
 from cluster.records.record import ControlType
 from tests.fakes.virtual_loop import run
-from tests.sim.disk import Medium
+from tests.sim.simulator.disk import Medium
 from tests.unit.broker.log.cleaner.compacted import keyed
 from tests.unit.broker.log.logs import NOW, marker
 from tests.unit.broker.maintenance.histories import DAY_MS, committed, replicas_on

@@ -14,7 +14,7 @@ from broker.log.files import waiting
 from cluster.metadata.remote_log import RemoteLog
 from cluster.seams import WouldBlock
 from tests.fakes.virtual_loop import run
-from tests.sim.disk import Medium
+from tests.sim.simulator.disk import Medium
 from tests.unit.broker.api.rig import cluster_image, partition_image
 from tests.unit.broker.log.cleaner.compacted import carry_out, keyed
 from tests.unit.broker.log.logs import NOW, at, diverged_at, read_bytes

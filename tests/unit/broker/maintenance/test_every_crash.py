@@ -16,7 +16,7 @@ from broker.maintenance import space_reclaimer
 from broker.maintenance.splitting import split
 from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
-from tests.sim.disk import SimDisk
+from tests.sim.simulator.disk import SimDisk
 from tests.unit.broker.api.rig import cluster_image, partition_image
 from tests.unit.broker.log.cleaner.compacted import keyed
 from tests.unit.broker.log.logs import NOW, apply_retention

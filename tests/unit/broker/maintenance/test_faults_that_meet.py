@@ -11,7 +11,7 @@ from broker.log.storage.damage import locate_damage
 from broker.maintenance.repair import loop
 from cluster.records.record import ControlType
 from tests.fakes.virtual_loop import run
-from tests.sim.disk import Medium
+from tests.sim.simulator.disk import Medium
 from tests.unit.broker.log.cleaner.compacted import keyed
 from tests.unit.broker.log.logs import NOW, marker, read_bytes
 from tests.unit.broker.maintenance.histories import committed, put, replicas_on, with_history

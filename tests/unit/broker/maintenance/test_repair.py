@@ -17,7 +17,7 @@ from cluster.errors import KafkaError
 from cluster.records.record import ControlType, NewRecord, build_batch
 from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
-from tests.sim.disk import SimDisk
+from tests.sim.simulator.disk import SimDisk
 from tests.unit.broker.log.logs import NOW, apply_retention, idempotent, marker, plain, read_bytes, records_of
 from tests.unit.broker.maintenance.rig import BATCHES, NAME, assert_whole, settle, stamped, three_replicas
 

@@ -13,8 +13,8 @@ from broker.replication.flusher import WRITE_BACK_BYTES, Flusher
 from cluster.ids import TopicPartition
 from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
-from tests.sim.disk import Medium, SimDisk
-from tests.sim.loop import Process
+from tests.sim.simulator.disk import Medium, SimDisk
+from tests.sim.simulator.loop import Process
 from tests.unit.broker.log.logs import CLUSTER, DIRECTORY_ID, TOPIC_ID, plain
 from tests.unit.broker.maintenance.rig import stamped
 

@@ -22,7 +22,7 @@ from cluster.metadata.results import TopicsCreated
 from cluster.metadata.serde import codec
 from cluster.seams import StreamBroken, UnknownOutcome
 from tests.fakes.network import run
-from tests.sim.host import SimRng
+from tests.sim.simulator.host import SimRng
 from tests.unit.controller.controllers import VOTERS, Controllers
 from tests.unit.controller.fakes import FakeQuorum, Spawner
 

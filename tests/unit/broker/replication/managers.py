@@ -17,7 +17,7 @@ from cluster.host.disk import HostDisk
 from cluster.ids import TopicPartition, Uuid
 from cluster.metadata.records import PartitionRecord, TopicRecord
 from tests.fakes.clocks import LoopClock
-from tests.sim.net import SimNet
+from tests.sim.simulator.net import SimNet
 from tests.unit.broker import unprotected
 from tests.unit.controller.fakes import Spawner
 

@@ -19,7 +19,7 @@ from cluster.rpc.replication_pb2 import FollowerFrame, Hello, LeaderFrame, Subsc
 from cluster.seams import Stream, StreamBroken
 from tests.fakes.clocks import LoopClock
 from tests.fakes.network import CalmNetwork, run
-from tests.sim.net import SimNet
+from tests.sim.simulator.net import SimNet
 from tests.unit.broker import unprotected
 from tests.unit.broker.replication.managers import leader_streams
 from tests.unit.broker.replication.rig import TOPIC_ID, WALL_MS, image, records, replica

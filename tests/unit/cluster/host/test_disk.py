@@ -20,7 +20,7 @@ from cluster.host import page_cache
 from cluster.host.disk import HostDisk, HostFileRange
 from cluster.seams import Buffer, Disk, Payload, Unreadable, WouldBlock
 from cluster.storage import TEMPORARY_SUFFIX, free_files, read_file, replace_file
-from tests.sim.disk import Health, Medium, SimDisk
+from tests.sim.simulator.disk import Health, Medium, SimDisk
 
 #: Factories for a new, empty disk, by implementation name.
 DISKS: dict[str, Callable[[Path], Disk]] = {

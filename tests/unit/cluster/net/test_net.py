@@ -15,9 +15,9 @@ from cluster.net.loop_net import LoopNet
 from cluster.seams import Net, Refused, Stream, StreamBroken, Unavailable
 from tests.fakes.grpc_peer import GrpcPeer
 from tests.fakes.open_net import open_net
-from tests.sim.loop import SimLoop
-from tests.sim.net import SimNet
-from tests.sim.wire import Network
+from tests.sim.simulator.loop import SimLoop
+from tests.sim.simulator.net import SimNet
+from tests.sim.simulator.wire import Network
 from tests.unit.cluster.net.node_certificates import files_of, tls_node
 
 ANY_PORT = Endpoint("127.0.0.1", 0)

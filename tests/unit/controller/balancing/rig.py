@@ -5,7 +5,7 @@ from controller.balancing.leader_balancer import Rebalancer, RebalanceSettings
 from controller.machine import ControllerMachine
 from controller.proposals import Proposer, StampDefaults
 from tests.fakes.clocks import LoopClock
-from tests.sim.host import SimRng
+from tests.sim.simulator.host import SimRng
 from tests.unit.controller.fakes import Group
 from tests.unit.controller.world import World
 

@@ -1,7 +1,7 @@
 """The simulation's disk, with direct access to its files and a crash at a chosen change."""
 
-from tests.sim.disk import Folder, Health, Medium, SimDisk
-from tests.sim.loop import Process, ProcessExit
+from tests.sim.simulator.disk import Folder, Health, Medium, SimDisk
+from tests.sim.simulator.loop import Process, ProcessExit
 
 
 class VoterDisk(SimDisk):

@@ -9,7 +9,7 @@ from controller.raft.quorum import PySyncObjQuorum
 from controller.raft.settings import RaftSettings
 from tests.fakes.clocks import LoopClock
 from tests.fakes.network import CalmNetwork
-from tests.sim.host import SimRng
+from tests.sim.simulator.host import SimRng
 from tests.unit.controller.raft.disk import VoterDisk
 from tests.unit.controller.raft.rig import Checker, ListMachine
 

@@ -19,7 +19,7 @@ from controller.raft.settings import RaftSettings
 from controller.raft.transport import pack_frames
 from controller.raft.voter import Connected, Disconnected, IncomingStreamClosed, Received, Voter
 from tests.fakes.clocks import ReadOnlyClock
-from tests.sim.host import SimRng
+from tests.sim.simulator.host import SimRng
 from tests.unit.controller.raft.disk import VoterDisk
 from tests.unit.controller.raft.majorities import Elector, elector_of, two_majorities
 

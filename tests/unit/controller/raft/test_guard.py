@@ -11,7 +11,7 @@ import pytest
 
 from controller.raft import guard
 from tests.fakes.clocks import ReadOnlyClock
-from tests.sim.host import SimRng
+from tests.sim.simulator.host import SimRng
 from tests.unit.controller.raft.rig import Rig
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from controller.raft.barrier import StorageCorrupt, StorageFailed, sync_each
 from controller.raft.journal import NO_OP, Entry, Identity, Journal, VoterMembership
-from tests.sim.loop import ProcessExit
+from tests.sim.simulator.loop import ProcessExit
 from tests.unit.controller.raft.disk import VoterDisk
 
 ADVICE = "restore the directory /disk/.* from a backup"

@@ -16,8 +16,8 @@ from controller.raft.transport import METHOD, StreamTransport, pack_frames
 from controller.raft.voter import Connected, Disconnected, IncomingStreamClosed, Received
 from tests.fakes.clocks import LoopClock
 from tests.fakes.network import CalmNetwork, run
-from tests.sim.host import SimRng
-from tests.sim.net import SimNet
+from tests.sim.simulator.host import SimRng
+from tests.sim.simulator.net import SimNet
 from tests.unit.controller.raft.disk import VoterDisk
 from tests.unit.controller.raft.quorum_cluster import SETTINGS, Cluster, Process, voter_name
 
@@ -602,7 +602,7 @@ def test_a_controller_that_announces_an_unreachable_address_is_known_by_the_one_
 
 def test_a_controller_at_the_address_of_a_former_voter_is_not_taken_for_it(monkeypatch):
     """The quorum checks this itself, since the network of a release before 0.9.0 does not name the receiver."""
-    monkeypatch.setattr("tests.sim.net.mismatch", lambda *_names: None)
+    monkeypatch.setattr("tests.sim.simulator.net.mismatch", lambda *_names: None)
 
     async def story(cluster):
         await grown_from_one(cluster)

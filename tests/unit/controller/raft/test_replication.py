@@ -8,7 +8,7 @@ from controller.raft.barrier import StorageCorrupt, StorageFailed
 from controller.raft.proposals import Proposal, ProposalTable
 from controller.raft.settings import RaftSettings
 from controller.raft.snapshot import Snapshot, encode_snapshot
-from tests.sim.loop import ProcessExit
+from tests.sim.simulator.loop import ProcessExit
 from tests.unit.controller.raft.rig import Rig, Violation
 
 ADVICE = "restore the directory /disk/.* from a backup"

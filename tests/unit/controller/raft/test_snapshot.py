@@ -4,7 +4,7 @@ import pytest
 
 from controller.raft.barrier import StorageCorrupt, StorageFailed, sync_each
 from controller.raft.snapshot import IncomingSnapshot, Snapshot, SnapshotStore, decode_snapshot, encode_snapshot
-from tests.sim.loop import ProcessExit
+from tests.sim.simulator.loop import ProcessExit
 from tests.unit.controller.raft.disk import VoterDisk
 
 ADVICE = "restore the directory /disk/.* from a backup"

@@ -7,7 +7,7 @@ import pytest
 from broker.log.config import LogConfig
 from broker.log.files import FileCache
 from tests.fakes.virtual_loop import run
-from tests.sim.disk import Medium, SimDisk
+from tests.sim.simulator.disk import Medium, SimDisk
 from tests.unit.broker.api.fetch.rig import asked, fetch_request, offsets, partitions_of, put
 from tests.unit.broker.api.rig import WALL_MS, Broker, cluster_image, partition_image
 

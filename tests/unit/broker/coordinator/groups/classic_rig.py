@@ -30,7 +30,7 @@ from cluster.wire.messages.offsets import (
     OffsetCommitResponseTopic,
 )
 from cluster.wire.schema import Request, Response
-from tests.sim.host import SimRng
+from tests.sim.simulator.host import SimRng
 from tests.unit.broker import unprotected
 from tests.unit.broker.coordinator.groups.classic_table import TOPIC
 

@@ -1,7 +1,8 @@
 """A table of a classic group's responses in each state. It runs against any implementation of `GroupClient`.
 
-The error codes are Apache Kafka's: `tests/e2e/test_groups.py` runs this table over sockets, and the table was recorded
-against Kafka 4.3. The group in every scene has three members: a leader, a follower and a static member.
+The error codes are Apache Kafka's: `tests/e2e/coordinators/test_groups.py` runs this table over sockets, and the
+table was recorded against Kafka 4.3. The group in every scene has three members: a leader, a follower and a static
+member.
 """
 
 from collections.abc import Callable

@@ -35,7 +35,7 @@ from cluster.wire.messages.groups import (
     SyncGroupRequest,
     SyncGroupRequestAssignment,
 )
-from tests.sim.host import SimRng
+from tests.sim.simulator.host import SimRng
 from tests.unit.broker import unprotected
 
 GROUP = "g"

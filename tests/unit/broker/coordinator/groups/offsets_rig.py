@@ -25,7 +25,7 @@ from cluster.wire.messages.transactions import (
     TxnOffsetCommitRequestPartition,
     TxnOffsetCommitRequestTopic,
 )
-from tests.sim.host import SimRng
+from tests.sim.simulator.host import SimRng
 from tests.unit.broker import unprotected
 from tests.unit.broker.api.rig import cluster_image, partition_image
 

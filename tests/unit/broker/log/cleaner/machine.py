@@ -2,8 +2,8 @@
 
 from broker.log.log_dir import LogDir, open_log_dir
 from broker.log.partition_log import PartitionLog
-from tests.sim.disk import Medium, SimDisk
-from tests.sim.loop import Process, ProcessExit
+from tests.sim.simulator.disk import Medium, SimDisk
+from tests.sim.simulator.loop import Process, ProcessExit
 from tests.unit.broker.log.cleaner.compacted import config
 from tests.unit.broker.log.logs import CLUSTER, DIRECTORY_ID, PARTITION, load_all
 

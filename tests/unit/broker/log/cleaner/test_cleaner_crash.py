@@ -9,7 +9,7 @@ from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
 from broker.log.cleaner.offset_map import OffsetMap
 from broker.log.partition_log import PartitionLog
 from cluster.records.record import ControlType, Record
-from tests.sim.loop import ProcessExit
+from tests.sim.simulator.loop import ProcessExit
 from tests.unit.broker.log.cleaner.compacted import carry_out, config, final_state, keyed
 from tests.unit.broker.log.cleaner.machine import Machine
 from tests.unit.broker.log.logs import (

@@ -1,0 +1,110 @@
+"""Programs of our client lose nothing to threads, interrupts and signals."""
+
+import gc
+import json
+import os
+import re
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from client import sync
+from tests.e2e.client.worker_programs import check_workers
+from tests.e2e.harness import running_cluster
+from tests.levels import ALL, LEVEL_VARIABLE
+from tests.sim.applications import threads
+
+#: The released programs that lose records, and how many. Each has a row in docs/upgrading.md.
+LOST = {
+    "running_restarted_worker": 50,
+    "exit_mid_parsed_poll_finally": 50,
+    "helper_makes_new_list": 50,
+    "helper_takes_one": 1,
+    "caught_gather": 50 if sys.version_info < (3, 13) else 0,
+}
+#: The most records that each of the others may duplicate. The default is none.
+DUPLICATED = {
+    **dict.fromkeys(("exit_ok_after_record_finally", "exit_ok_after_record_with"), 1),
+    **dict.fromkeys(("exit_mid_parsed_poll_with", "exit_mid_poll_finally", "exit_mid_poll_with"), 50),
+    **dict.fromkeys(("commit_cancel_then_commit_" + each for each in ("gather", "getmany", "poll")), 50),
+    **dict.fromkeys(("helper_fastapi_service", "helper_gather_awaited"), 50),
+    **dict.fromkeys(("caught_gather", "caught_getmany", "caught_poll"), 50),
+    **dict.fromkeys(("closing_twin_fails_helper_closes", "closing_twin_gather_fails_helper_closes"), 50),
+    **dict.fromkeys(("closing_twin_job_fails_in_pool", "closing_twin_to_thread_gather_cancelled"), 50),
+    **dict.fromkeys(
+        ("exit_ok_after_poll_with", "commit_twin_timed_batch_then_commit", "closing_ok_helper_closes"), 100
+    ),
+    # While one task is stuck at record 150, the others continue at the speed of the machine.
+    **dict.fromkeys(("shared_cancelled", "shared_failed"), 850),
+    "shared_killed": 1000,
+}
+
+
+@pytest.fixture(scope="module")
+def bootstrap(tmp_path_factory):
+    settings = {"group.initial.rebalance.delay.ms": "0"}
+    with running_cluster(tmp_path_factory.mktemp("cluster"), nodes=1, settings=settings) as cluster:
+        yield cluster.bootstrap
+
+
+def test_programs_of_released_versions_lose_no_record_without_a_warning(bootstrap):
+    command = [sys.executable, "-P", Path(__file__).with_name("released_programs.py"), bootstrap]
+    results = json.loads(subprocess.run(command, stdout=subprocess.PIPE, check=True).stdout)
+    assert len(results) == 42
+    assert results.keys() >= LOST.keys() | DUPLICATED.keys()
+    for name, result in results.items():
+        assert result["lost"] == LOST.get(name, 0), name
+        assert result["duplicated"] <= DUPLICATED.get(name, 0), name
+        assert not result["lost"] or any("call rewind()" in each for each in result["warnings"]), name
+
+
+# An interrupt may come between the creation of a coroutine and its start.
+@pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")
+def test_applications_of_the_blocking_classes_keep_their_models(bootstrap):
+    for seed in range(200 if os.environ.get(LEVEL_VARIABLE) == ALL else 24):
+        print("seed", seed)
+        threads.run_seed(bootstrap, seed)
+    gc.collect()
+
+
+@pytest.mark.parametrize("ending", [signal.SIGTERM, signal.SIGINT], ids=lambda each: each.name)
+@pytest.mark.parametrize("name", ["service", "script"])
+def test_a_program_that_gets_a_signal_has_copied_all_that_it_commits(bootstrap, name, ending):
+    topics = threads.Program(bootstrap, 0)
+    partition = topics.fill(3000)
+    command = [
+        sys.executable,
+        "-P",
+        Path(__file__).with_name("copying_programs.py"),
+        name,
+        bootstrap,
+        topics.name,
+        topics.other,
+    ]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+        try:
+            sent = [int(process.stdout.readline()) for _ in range(32)]
+            process.send_signal(ending)
+            sent += map(int, process.stdout)
+        finally:
+            process.kill()
+    with topics.consumer(group_id=topics.name) as consumer:
+        committed = consumer.committed([partition])[partition].offset
+    assert topics.stored(topics.other) == sent == list(range(len(sent)))
+    assert len(sent) - 30 <= committed <= len(sent)
+
+
+def test_workers_keep_the_order_of_keys_and_replay_sends_their_dead_letters_back(bootstrap, tmp_path):
+    topic = check_workers(bootstrap, tmp_path, "classic")
+    command = [sys.executable, "-P", "-m", "blumfeld", "replay", f"{topic}.dead", "-b", bootstrap]
+    listing = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
+    assert re.search(rf"{topic} +OSError: the database is down", listing)
+    assert re.search(rf"{topic} +DeserializationError", listing)
+    subprocess.run([*command, "--error", "database", "--send"], check=True)
+    with sync.Consumer(bootstrap_servers=bootstrap, group_id=topic) as consumer:
+        consumer.assign([(topic, number) for number in range(4)])
+        record = next(consumer)
+    assert (record.key, record.value, record.headers) == (b"34", b"1234", ())

@@ -1,0 +1,1 @@
+"""The commands and the API of the console."""

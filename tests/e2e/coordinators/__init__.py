@@ -1,0 +1,1 @@
+"""Groups, committed offsets, transactions and queues."""

@@ -1,0 +1,1 @@
+"""A node as a process: its start, its logs, its ports and its metrics."""

@@ -1,0 +1,1 @@
+"""The schema registry, and records with schemas."""

@@ -1,0 +1,1 @@
+"""The data of every release, upgrades and rollbacks."""

@@ -1,0 +1,1 @@
+"""Failover, changes of the voters, and moving replicas."""

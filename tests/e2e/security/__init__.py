@@ -1,0 +1,1 @@
+"""TLS, authentication, ACLs and quotas."""

@@ -1,0 +1,1 @@
+"""Corrupted, full and lost disks, and recovery from them."""

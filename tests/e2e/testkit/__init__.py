@@ -1,0 +1,1 @@
+"""Test clusters for users: the fixtures, `blumfeld run`, and fault injection."""

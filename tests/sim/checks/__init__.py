@@ -1,0 +1,1 @@
+"""The invariants that every seed checks, and what the seeds must reach."""

@@ -1,0 +1,1 @@
+"""The Python client in chosen scenarios. `tests/sim/applications` has the generated ones."""

@@ -1,0 +1,1 @@
+"""Fault schedules, their injection, and their shrinking."""

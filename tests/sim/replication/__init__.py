@@ -1,0 +1,1 @@
+"""Producing, replication and failover."""

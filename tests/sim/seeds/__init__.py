@@ -1,0 +1,1 @@
+"""Single seeds, and the record of long runs."""

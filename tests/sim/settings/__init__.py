@@ -1,0 +1,1 @@
+"""Settings and clocks that are extreme, or differ between nodes."""

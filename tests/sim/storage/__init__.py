@@ -1,0 +1,1 @@
+"""Full, slow and lost disks, and the deletion of records."""

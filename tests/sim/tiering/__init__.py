@@ -1,0 +1,1 @@
+"""Tiered topics, the object store, and restores from it."""

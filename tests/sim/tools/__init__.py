@@ -1,0 +1,1 @@
+"""Backups, the mirror, the registry, the console, search and replay."""
