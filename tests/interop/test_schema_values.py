@@ -64,8 +64,7 @@ def exchange(registry, topic, value, ours, serialize, deserialize, message=None)
     assert again == data, (topic, shown)
 
 
-def test_avro_with_confluent_kafka(registries, monkeypatch):
-    monkeypatch.setenv("BLUMFELD_AVRO_BYTES", "plain")
+def test_avro_with_confluent_kafka(registries):
     registry, client = registries
     for seed, (text, values) in enumerate([*(avro_case(seed, odd=False) for seed in range(60)), ('"bytes"', [b"\2a"])]):
         # fastavro's writer takes any text in a union with a date for a date.

@@ -1,8 +1,8 @@
 """The payload of a record whose whole Avro schema is `bytes`, also as a decimal.
 
-In Confluent's wire format the payload is the value: the *plain* form. Releases up to 0.5.4 put Avro's length before the
-value: the *prefixed* form. A payload that begins with its own remaining length can be either. Unless a form is chosen,
-such a payload is read as prefixed, so that stored records keep their values, and no plain payload is written that way.
+In Confluent's wire format the payload is the value: the *plain* form, which is the default. Releases up to 0.5.4 put
+Avro's length before the value: the *prefixed* form. A payload that begins with its own remaining length can be either.
+The form *mixed* is for topics with both: it reads such a payload as prefixed, and writes no plain payload that way.
 """
 
 import os
@@ -26,9 +26,9 @@ class WholeBytes:
     """Takes the place of `Binary`. All methods raise ValueError."""
 
     def __init__(self, warn: Callable[[str], None], *, is_decimal: bool) -> None:
-        self._form = os.environ.get(_VARIABLE, "")
-        if self._form not in ("", "plain", "prefixed"):
-            raise ValueError(f"{_VARIABLE} is {self._form[:40]!r} -> set it to plain or prefixed, or unset it")
+        self._form = os.environ.get(_VARIABLE) or "plain"
+        if self._form not in ("plain", "prefixed", "mixed"):
+            raise ValueError(f"{_VARIABLE} is {self._form[:40]!r} -> set it to plain, prefixed or mixed, or unset it")
         self._is_decimal = is_decimal
         self._warn = warn
         self._warned: set[str] = set()
@@ -47,14 +47,14 @@ class WholeBytes:
         value = None if self._form == "plain" else self._after_length(data)
         if value is None:
             if self._form == "prefixed":
-                raise ValueError(f"they do not begin with their length -> unset {_VARIABLE} to read both forms")
+                raise ValueError(f"they do not begin with their length -> set {_VARIABLE}=mixed to read both forms")
             return data
-        if not self._form:
+        if self._form == "mixed":
             self._warn_once(_READ_WARNING)
         return value
 
     def ambiguity(self, data: bytes) -> str | None:
-        return None if self._form or self._after_length(data) is None else _READ_WARNING
+        return None if self._form != "mixed" or self._after_length(data) is None else _READ_WARNING
 
     def _after_length(self, data: bytes) -> bytes | None:
         """Return the value of `data` in the prefixed form, or None if it cannot have that form."""
