@@ -1,34 +1,16 @@
-"""Decode text files in the encodings that editors and shells produce. No I/O.
-
-UTF-8 and UTF-16 are recognized with or without a byte-order mark. Anything else is decoded as Latin-1, as in Java.
-"""
-
-from typing import Final
+"""Decodes the text of a configuration file. No I/O."""
 
 from cluster.config.values import ConfigError
 
-_BYTE_ORDER_MARKS: Final = ((b"\xef\xbb\xbf", "utf-8"), (b"\xff\xfe", "utf-16-le"), (b"\xfe\xff", "utf-16-be"))
-
 
 def decode_text(data: bytes, source: str) -> str:
-    """Decode `data` and strip its byte-order mark. Raises ConfigError that names `source` if `data` is binary."""
-    for mark, encoding in _BYTE_ORDER_MARKS:
-        if data.startswith(mark):
-            return _decode(data[len(mark) :], encoding, source)
-    if b"\0" in data:
-        # In UTF-16, every other byte of Latin text is zero.
-        return _decode(data, "utf-16-be" if data[:1] == b"\0" else "utf-16-le", source)
+    """Decode UTF-8, with or without a byte-order mark. Raises ConfigError that names `source` for anything else."""
+    # Differs from Kafka, which reads ISO-8859-1 and so changes the other characters of a UTF-8 or Windows-1252 file.
     try:
-        return data.decode("utf-8")
-    except UnicodeDecodeError:
-        return data.decode("latin-1")
-
-
-def _decode(data: bytes, encoding: str, source: str) -> str:
-    try:
-        text = data.decode(encoding)
-    except UnicodeDecodeError:
-        text = "\0"
+        text = data.decode("utf-8-sig")
+    except UnicodeDecodeError as error:
+        line = error.object.count(b"\n", 0, error.start) + 1
+        raise ConfigError(f"{source} is not UTF-8 in line {line} -> save the file as UTF-8") from None
     if "\0" in text:
-        raise ConfigError(f"{source} is not a text file: save it as UTF-8")
+        raise ConfigError(f"{source} has NUL bytes, as UTF-16 and binary files do -> save the file as UTF-8")
     return text

@@ -336,7 +336,7 @@ def write_properties(node: LocalNode, values: Mapping[str, str]) -> None:
     portable = relative(values, node.properties_file, node.directory.parent)
     # The settings may include passwords and keys.
     node.properties_file.touch(0o600)
-    node.properties_file.write_text(render_properties(portable))
+    node.properties_file.write_text(render_properties(portable), "utf-8")
 
 
 def _migrate_absolute_paths(node: LocalNode, directory: Path) -> None:

@@ -145,6 +145,6 @@ def _administrator(cluster: LocalCluster, password: str) -> Credentials:
 def _write(file: Path, content: str) -> None:
     """Write a file atomically, readable only by its owner."""
     temporary = file.with_name(f".{file.name}.{os.getpid()}")
-    with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w") as output:
+    with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w", encoding="utf-8") as output:
         output.write(content)
     temporary.replace(file)

@@ -20,10 +20,6 @@ PLAIN = "node.id=7\nlisteners=PLAINTEXT://h:9092\n"
         "\ufeff" + PLAIN,
         PLAIN.encode(),
         PLAIN.encode("utf-8-sig"),
-        PLAIN.encode("utf-16"),
-        PLAIN.encode("utf-16-le"),
-        PLAIN.encode("utf-16-be"),
-        "# Zürich\n".encode("latin-1") + PLAIN.encode(),
         PLAIN.replace(":", "\\:"),
         PLAIN.replace("=", " = "),
         PLAIN.replace("=", ": "),
@@ -43,6 +39,21 @@ def test_equivalent_files_parse_to_the_same_values(content: str | bytes) -> None
 
 
 @pytest.mark.parametrize(
+    "encoding", ["cp1252", "iso-8859-15", "mac-roman", "utf-16", "utf-16-le", "utf-16-be", "utf-32"]
+)
+@pytest.mark.parametrize("value", ["€", "Zürich"])
+def test_a_file_in_another_encoding_is_refused_without_quoting_it(encoding, value):
+    with pytest.raises(ConfigError, match=r"^server\.properties .* save the file as UTF-8$") as raised:
+        parse_properties(f"node.id=7\npassword=secret{value}\n".encode(encoding), "server.properties")
+    assert "secret" not in str(raised.value)
+
+
+def test_the_refusal_names_the_line_that_is_not_utf_8():
+    with pytest.raises(ConfigError, match="line 3"):
+        parse_properties("a=ü\n\n".encode("utf-8-sig") + "ü=b".encode("cp1252"), "f")
+
+
+@pytest.mark.parametrize(
     ("content", "value"),
     [
         ("k=a\\\\b", "a\\b"),
@@ -54,7 +65,6 @@ def test_equivalent_files_parse_to_the_same_values(content: str | bytes) -> None
         ("k=", ""),
         ("k=a # no comment", "a # no comment"),
         ("k=Zürich".encode(), "Zürich"),
-        ("k=Zürich".encode("latin-1"), "Zürich"),
         ("k=a\x0bb\x85c\u2028d", "a\x0bb\x85c\u2028d"),
         ("k=a\\\n\nj=1", "a"),
     ],
@@ -68,7 +78,7 @@ def test_values_are_parsed_as_in_java(content: str | bytes, value: str) -> None:
     [
         ("a=1\n=2\n", "f:2: '=2' is not key=value"),
         ("a=1\nb=\\u12\n", "f:2: \\u must be followed by four hexadecimal digits"),
-        (b"\x7fELF\0\0\0\1\2\3", "f is not a text file"),
+        (b"\x7fELF\0\0\0\1\2\3", "f has NUL bytes"),
     ],
 )
 def test_refused(content: str | bytes, words: str) -> None:
