@@ -56,7 +56,7 @@ from cluster.metadata.delta import delta_of
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.messages import WatchUpdate
 from cluster.metadata.records import Listener
-from cluster.metadata.releases import CURRENT, V0_3
+from cluster.metadata.releases import CURRENT
 from cluster.metadata.results import AppliedCommand, BrokerRegistered, CommandFailed, CommandResult
 from cluster.metadata.serde import codec
 from cluster.metadata.updates import image_after
@@ -476,7 +476,7 @@ class Controller:
                 rack=None,
                 previous_broker_epoch=-1,
                 directory_id=Uuid(b"d" * 16),
-                feature_level_max=V0_3.level,
+                feature_level_max=CURRENT.level,
             )
         )
         assert isinstance(result, BrokerRegistered)

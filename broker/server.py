@@ -240,12 +240,9 @@ class BrokerServer:
         self._replicas, self._link = replication.replicas, replication.link
         restarts = DiskRestarts(
             link=replication.link,
-            storage=process.storage,
-            reserve=process.reserve,
             watchdog=process.disk_watchdog,
             clock=process.clock,
             restart=self._restart,
-            stop_and_restart=self._stop_and_restart,
         )
         self._maintenance = MaintenanceParts(process, replication, restarts)
         self._services = ServiceParts(
@@ -271,14 +268,3 @@ class BrokerServer:
     def _table(self) -> ApiTable:
         assert self._services is not None, "listeners accept connections only after _assemble"
         return self._services.apis
-
-    async def _stop_and_restart(self, reason: str) -> None:
-        """Stop cleanly. After a crash, a partition that only this broker had in sync would wait for the others."""
-        if self._stopping is not None:
-            return
-        try:
-            await self.stop()
-        except OSError as error:
-            reason += f", and its logs could not be flushed: {error}"
-        finally:
-            self._restart(reason)

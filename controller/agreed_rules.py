@@ -1,17 +1,11 @@
 """Choose the version of the rules that the active controller stamps on a command. No I/O.
 
 Every controller that gets the log must know the rules of each command in it. Controllers announce their rules to each
-other from 0.8.0 on. The rules rise only when all have announced newer ones, and fall when a voter of an earlier release
-returns.
+other. The rules rise only when all have announced newer ones, and fall when a voter of the previous release returns.
 """
 
 from collections.abc import Collection, Mapping
-from typing import Final, NamedTuple
-
-from cluster.metadata.releases import V0_7
-
-#: What a controller of 0.7.0 or earlier announces. Its rules are at most those of 0.7.0.
-NOT_ANNOUNCED: Final = 0
+from typing import NamedTuple
 
 
 class AgreedRules(NamedTuple):
@@ -33,14 +27,7 @@ def agree_on_rules(announced: Mapping[int, int | None], voters: Collection[int],
         elif controller_id not in voters:
             # Any process can connect, so only a voter lowers the rules.
             limits[controller_id] = max(rules, in_force)
-        elif rules == NOT_ANNOUNCED:
-            limits[controller_id] = min(in_force, V0_7.rules)
         else:
             limits[controller_id] = rules
     lowest = min(limits.values())
     return AgreedRules(lowest, tuple(each for each, limit in limits.items() if limit == lowest))
-
-
-def supports_rules(announced: int, rules: int) -> bool:
-    """Return whether a controller that has announced `announced` may know `rules`."""
-    return (V0_7.rules if announced == NOT_ANNOUNCED else announced) >= rules

@@ -264,7 +264,7 @@ class ControllerService:
         if not self.is_active:
             return _RESPONSE.encode(SubmitResponse(outcome=NotController(leader_id=self._other_leader())))
         if isinstance(request.command, RegisterBroker):
-            if refusal := why_too_old(self._log.image, request.command):
+            if refusal := why_too_old(request.command):
                 return self._rejection(refusal, ErrorCode.UNSUPPORTED_VERSION)
             return _RESPONSE.encode(await self._register(request, request.command))
         if isinstance(request.command, ElectLeaders) and request.command.election is ElectionType.UNCLEAN:

@@ -20,7 +20,6 @@ from cluster.metadata.image import MetadataImage
 from cluster.metadata.messages import ChangeVotersRequest, NotController, OutcomeUnknown, SubmitResponse
 from cluster.metadata.results import AppliedCommand, CommandFailed, CommandResult, Done
 from cluster.seams import Clock, NotLeader, Quorum, UnknownOutcome, VoterState
-from controller.agreed_rules import supports_rules
 
 log = logging.getLogger(__name__)
 
@@ -105,8 +104,7 @@ class VoterChanges:
         if unknown and level >= 1 and not self._is_enabled():
             raise KafkaError(
                 ErrorCode.INVALID_UPDATE_VERSION,
-                f"{KRAFT_VERSION} needs every controller to run 0.3.0 or later, but controller "
-                f"{', '.join(map(str, unknown))} is down or runs an earlier release",
+                f"{KRAFT_VERSION} needs every controller to run, but controller {', '.join(map(str, unknown))} is down",
             )
 
     async def change(self, request: ChangeVotersRequest) -> SubmitResponse:
@@ -155,7 +153,7 @@ class VoterChanges:
         rules = self._quorum.announced_rules(controller_id)
         if address is None or rules is None:
             raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, f"controller {controller_id} has disconnected")
-        if not supports_rules(rules, self._rules_in_force()):
+        if rules < self._rules_in_force():
             raise KafkaError(
                 ErrorCode.INVALID_REQUEST,
                 f"controller {controller_id} runs an earlier release than the voters, and cannot follow their "

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[1]
-LAST_RELEASE = "a23feafb"
+LAST_RELEASE = "9f5c78b3"
 OLD_CODE_MARK = "an earlier release runs"
 
 

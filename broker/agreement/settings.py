@@ -11,7 +11,6 @@ from cluster.config.differences import AGREED_KEYS, agreed_values_of, normal_tex
 from cluster.config.properties import BrokerProperties
 from cluster.config.values import ConfigError
 from cluster.metadata.image import MetadataImage
-from cluster.metadata.releases import V0_8
 
 SAME_VALUE_CURE: Final = "give all brokers the same value, and restart each broker whose file has changed"
 _OTHER_NAMES: Final = {"log.retention.ms": " (a file may have it as log.retention.minutes or log.retention.hours)"}
@@ -37,15 +36,11 @@ class AgreedSettings:
         return is_new
 
     def knows_file_of(self, broker_id: int) -> bool:
-        """A broker before 0.8.0 sends no values."""
-        return bool(self._other_files.get(broker_id))
+        return broker_id in self._other_files
 
     def awaits_another_file(self, image: MetadataImage) -> bool:
-        """Return whether other brokers would send their files, and none has responded since this broker's start."""
-        return not self._other_files and any(
-            each.broker_id != self._broker_id and each.feature_level_max >= V0_8.level
-            for each in image.brokers.values()
-        )
+        """Return whether there are other brokers, and none has responded since this broker's start."""
+        return not self._other_files and any(each != self._broker_id for each in image.brokers)
 
     def values(self, image: MetadataImage) -> Mapping[str, str]:
         """Return the value that holds for each agreed key. The result is the same object until a value changes."""

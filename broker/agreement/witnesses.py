@@ -60,7 +60,7 @@ class Witnesses:
         """Return whether a refusal by this broker's clock or settings may be final."""
         if state is None or self._peers.has_heard_a_broker():
             return True
-        return not any(each.broker_id in state.replicas for each in self._peers.with_clock())
+        return not any(each.broker_id in state.replicas for each in self._peers.others())
 
     # For the operator.
 

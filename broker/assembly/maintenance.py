@@ -10,7 +10,6 @@ from broker.maintenance.moved_logs import retire_moved_logs
 from broker.maintenance.repair.loop import LogRepair
 from broker.maintenance.repair.scrubber import Scrubber
 from broker.maintenance.segment_keeper import SegmentKeeper
-from cluster.metadata.releases import V0_9, V0_10
 
 
 class MaintenanceParts:
@@ -21,7 +20,6 @@ class MaintenanceParts:
         self._replicas = replicas
         self._restarts = restarts
         self._segment_keeper = SegmentKeeper(logs.files, clock, self._deleted_segments_bytes_max)
-        logs.files.deleted_segments.may_name_sizes = lambda: replicas.image.supports(V0_10.level)
         self.erasures = ErasureExchange(
             broker_id=config.node_id,
             files=logs.files,
@@ -42,7 +40,6 @@ class MaintenanceParts:
             replicas=replicas,
             link=link,
             clock=clock,
-            restart_with_space=restarts.restart_with_space,
         )
         process.storage.on_full.append(self._full_disk.on_full)
         self._full_disk.check_space()
@@ -69,9 +66,9 @@ class MaintenanceParts:
         yield from self.logs.tasks()
 
     def _deleted_segments_bytes_max(self) -> int | None:
-        """Return None while the metadata is unknown, or a broker runs that does not tell of its erasures."""
+        """Return None while the metadata is unknown."""
         replicas = self._replicas
-        if replicas.image.offset < 0 or not replicas.image.supports(V0_9.level):
+        if replicas.image.offset < 0:
             return None
         # A full disk may need more free space to resume than these segments would leave.
         return 0 if replicas.is_disk_full else self._process.live.integer("blumfeld.deleted.segments.bytes")

@@ -7,15 +7,14 @@ that end transactions are still written (`broker/replication/full_disks.py`).
 
 import errno
 import logging
-from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from typing import Final
 
 from broker.log.reserve import DiskReserve
 from broker.metadata.controller_link import ControllerLink
 from broker.replication.manager import ReplicaManager
-from cluster.errors import ErrorCode, KafkaError
+from cluster.errors import KafkaError
 from cluster.metadata.commands import SetDiskFull
-from cluster.metadata.releases import V0_8
 from cluster.seams import Clock
 from cluster.tasks.wakeup import Wakeup
 
@@ -26,13 +25,9 @@ RETRY_MS: Final = 200
 #: How often the broker checks that the supervisor has not released the disk reserve for the controller.
 RESERVE_CHECK_MS: Final = 500
 COMMAND_TIMEOUT_MS: Final = 2000
-#: The errors of a controller that does not know `SetDiskFull`, or must not use it yet.
-_UNSUPPORTED: Final = (ErrorCode.INVALID_REQUEST, ErrorCode.UNSUPPORTED_VERSION)
 
 
 class FullDisk:
-    """`restart_with_space` replaces all this while nodes before 0.8.0 run, whose metadata has no such state."""
-
     def __init__(
         self,
         *,
@@ -41,14 +36,12 @@ class FullDisk:
         replicas: ReplicaManager,
         link: ControllerLink,
         clock: Clock,
-        restart_with_space: Callable[[], Awaitable[None]],
     ) -> None:
         self._broker_id = broker_id
         self._reserve = reserve
         self._replicas = replicas
         self._link = link
         self._clock = clock
-        self._restart_with_space = restart_with_space
         self._wakeup = Wakeup()
 
     def on_full(self, error: OSError) -> None:
@@ -76,25 +69,20 @@ class FullDisk:
             self._replicas.on_storage_error(error)
 
     async def run(self) -> None:
-        while await self._update_metadata():
+        while True:
+            await self._update_metadata()
             await self._wakeup.wait_at_most(self._clock, RETRY_MS if self._replicas.is_disk_full else RESERVE_CHECK_MS)
             self.check_space()
-        await self._restart_with_space()
 
-    async def _update_metadata(self) -> bool:
-        """Submit the state if the metadata has another one. Return False if the cluster does not support that.
+    async def _update_metadata(self) -> None:
+        """Submit the state if the metadata has another one.
 
         A command that has timed out may still be applied, so this compares in every round.
         """
         link, is_full = self._link, self._replicas.is_disk_full
         broker = link.image.brokers.get(self._broker_id)
         if broker is None or broker.broker_epoch != link.broker_epoch or broker.is_disk_full == is_full:
-            return True
-        if not link.image.supports(V0_8.level):
-            return False
+            return
         command = SetDiskFull(broker_id=self._broker_id, broker_epoch=broker.broker_epoch, is_full=is_full)
-        try:
+        with suppress(KafkaError):
             await link.submit(command, COMMAND_TIMEOUT_MS)
-        except KafkaError as error:
-            return error.code not in _UNSUPPORTED
-        return True

@@ -33,7 +33,7 @@ async def _retire(log: PartitionLog, replicas: ReplicaManager, copies: ReplicaCo
     if (state := replicas.image.partition(*key)) is None:
         replicas.logs.retire_moved(log, is_needed=False)
         return
-    leader = await copies.request_history(state.leader, key, is_compacted=False)
+    leader = await copies.request_history(state.leader, key)
     if leader is None or log not in replicas.logs.moved:
         return
     lacks_committed, lacks_end = (

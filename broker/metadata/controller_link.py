@@ -88,11 +88,6 @@ class ControllerLink:
         return broker is None or broker.broker_epoch != self._session.broker_epoch or broker.fenced
 
     @property
-    def is_fenced_for_good(self) -> bool:
-        """Whether this broker is fenced after `shut_down`. The controllers then never unfence this process."""
-        return self._session.wants_shutdown and self.is_fenced
-
-    @property
     def controller_id(self) -> int | None:
         """The id of the active controller; None during a search."""
         return self._discovery.controller_id

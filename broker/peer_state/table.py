@@ -11,7 +11,6 @@ from typing import Final, NamedTuple
 from broker.clocks import AgreedClock
 from broker.peer_state.lease import Lease
 from cluster.metadata.image import BrokerImage, MetadataImage
-from cluster.metadata.releases import V0_7
 from cluster.timeouts import ATTEMPT_MS, Timeouts
 
 #: For how long a response counts as recent.
@@ -29,7 +28,7 @@ class _Broker:
     asked_ms: int = _NEVER_MS
     #: The time of the last prompt response. Only such a response gives a reading of the broker's clock.
     heard_ms: int = _NEVER_MS
-    #: The offset of the last response. A broker before 0.8.0 sends none.
+    #: The offset of the last response.
     metadata_offset: int | None = None
     #: Whether the newest call has found a closed port. None if that call has not failed.
     is_down: bool | None = None
@@ -123,19 +122,15 @@ class PeerTable:
     # The other brokers.
 
     def unfenced(self) -> list[BrokerImage]:
-        return [each for each in self._others() if not each.fenced]
+        return [each for each in self.others() if not each.fenced]
 
-    def with_clock(self) -> list[BrokerImage]:
-        """Return the other brokers that serve at least their clock."""
-        return [each for each in self._others() if each.feature_level_max >= V0_7.level]
-
-    def _others(self) -> list[BrokerImage]:
+    def others(self) -> list[BrokerImage]:
         return [each for each in self.image().brokers.values() if each.broker_id != self.broker_id]
 
     def _row(self, broker: BrokerImage) -> _Broker:
         return self._brokers.setdefault(broker.broker_id, _Broker())
 
-    def on_response(self, broker: BrokerImage, asked_ms: int, wall_ms: int, metadata_offset: int | None) -> None:
+    def on_response(self, broker: BrokerImage, asked_ms: int, wall_ms: int, metadata_offset: int) -> None:
         row, is_prompt = self._row(broker), self.is_prompt(asked_ms)
         row.failing_since_ms = None
         if asked_ms >= row.asked_ms:
@@ -175,7 +170,7 @@ class PeerTable:
 
     def unreachable(self) -> tuple[int, ...]:
         """Return the unfenced brokers to which all calls have failed for a while."""
-        rows = {each.broker_id: self._row(each) for each in self.with_clock() if not each.fenced}
+        rows = {each.broker_id: self._row(each) for each in self.unfenced()}
         return tuple(
             broker_id
             for broker_id, row in sorted(rows.items())
@@ -210,7 +205,7 @@ class PeerTable:
     def needs_controllers(self) -> bool:
         """Return whether too few brokers respond, so that the clocks of the controllers must be read as well."""
         recent = self._heard_recently()
-        return len(recent) < len(self.with_clock()) and len(self._origins(recent)) < 2
+        return len(recent) < len(self.others()) and len(self._origins(recent)) < 2
 
     def on_controller_clock(self, node_id: int, host: str, wall_ms: int) -> None:
         brokers = self.image().brokers

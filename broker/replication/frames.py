@@ -5,10 +5,10 @@ short frame, which has only such fields, is also read by hand, and its batches a
 reads every other frame. The bytes come from another node, so lengths are checked before use.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from functools import lru_cache
 from struct import Struct
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, TypeVar
 
 from google.protobuf.message import DecodeError, Message
 
@@ -37,25 +37,15 @@ class FrameError(ValueError):
     """The peer sent an invalid frame."""
 
 
-class Framing(NamedTuple):
-    """How one stream encodes its frames. None stands for the message of a short frame. Decoding raises FrameError."""
-
-    #: Adds the rows to the message, and returns the bytes that precede the batches.
-    encode_leader: Callable[[LeaderFrame | None, list[LeaderRow]], bytes]
-    decode_leader: Callable[[Buffer], tuple[LeaderFrame | None, list[PartitionPart]]]
-    #: Adds the end offsets, by handle, to the message.
-    encode_follower: Callable[[FollowerFrame | None, dict[int, int]], bytes]
-    decode_follower: Callable[[Buffer], tuple[FollowerFrame | None, list[Acknowledgement]]]
-
-
 @lru_cache(maxsize=256)
 def _rows_prefix(size: int) -> bytes:
     return b"%c%b" % (_ROWS, encode_uvarint(size))
 
 
-def _encode_leader(message: LeaderFrame | None, rows: list[LeaderRow]) -> bytes:
+def encode_leader(message: LeaderFrame | None, rows: list[LeaderRow]) -> bytes:
+    """Return the bytes that precede the batches. Without a message, the frame is a short one."""
     if message is not None:
-        fields = with_rows(message, rows).SerializeToString()
+        fields = _with_rows(message, rows).SerializeToString()
         return b"%b%c%b" % (fields, _BATCHES, encode_uvarint(sum(message.lengths)))
     pieces, size = [], 0
     for handle, high_watermark, log_start, length in rows:
@@ -65,7 +55,8 @@ def _encode_leader(message: LeaderFrame | None, rows: list[LeaderRow]) -> bytes:
     return b"%b%b%c%b" % (_rows_prefix(len(packed)), packed, _BATCHES, encode_uvarint(size))
 
 
-def _decode_leader(frame: Buffer) -> tuple[LeaderFrame | None, list[PartitionPart]]:
+def decode_leader(frame: Buffer) -> tuple[LeaderFrame | None, list[PartitionPart]]:
+    """Return the message, which is None for a short frame, and the partitions. Raises FrameError."""
     view = memoryview(frame)
     try:
         rows_size, rows_at = decode_uvarint(view, 1)
@@ -75,38 +66,37 @@ def _decode_leader(frame: Buffer) -> tuple[LeaderFrame | None, list[PartitionPar
     except (IndexError, ValueError):
         is_short = False
     if is_short and not rows_size % LEADER_ROW.size:
-        return None, with_batches(LEADER_ROW.iter_unpack(view[rows_at:rows_end]), view[batches_at:])
-    message = parse(LeaderFrame, view)
-    return message, with_batches(rows_in(message), memoryview(message.batches))
+        return None, _with_batches(LEADER_ROW.iter_unpack(view[rows_at:rows_end]), view[batches_at:])
+    message = _parse(LeaderFrame, view)
+    return message, _with_batches(_rows_in(message), memoryview(message.batches))
 
 
-def _encode_follower(message: FollowerFrame | None, offsets: dict[int, int]) -> bytes:
+def encode_follower(message: FollowerFrame | None, offsets: dict[int, int]) -> bytes:
+    """Return a frame that acknowledges the end offsets, by handle. Without a message, the frame is a short one."""
     if message is not None:
-        return with_offsets(message, offsets).SerializeToString()
+        return _with_offsets(message, offsets).SerializeToString()
     packed = b"".join(map(FOLLOWER_ROW.pack, offsets.keys(), offsets.values()))
     return _rows_prefix(len(packed)) + packed
 
 
-def _decode_follower(frame: Buffer) -> tuple[FollowerFrame | None, list[Acknowledgement]]:
+def decode_follower(frame: Buffer) -> tuple[FollowerFrame | None, list[Acknowledgement]]:
+    """Return the message, which is None for a short frame, and the acknowledgements. Raises FrameError."""
     # The prefix is shorter than a row.
     rows_at = len(frame) % FOLLOWER_ROW.size
     if frame[:rows_at] == _rows_prefix(len(frame) - rows_at):
         return None, list(FOLLOWER_ROW.iter_unpack(frame[rows_at:]))
-    message = parse(FollowerFrame, frame)
-    return message, acknowledgements_in(message)
+    message = _parse(FollowerFrame, frame)
+    return message, _acknowledgements_in(message)
 
 
-DECLARED_FRAMING: Final = Framing(_encode_leader, _decode_leader, _encode_follower, _decode_follower)
-
-
-def parse(kind: type[_Frame], data: Buffer) -> _Frame:
+def _parse(kind: type[_Frame], data: Buffer) -> _Frame:
     try:
         return kind.FromString(bytes(data))
     except DecodeError as error:
         raise FrameError(str(error)) from None
 
 
-def with_rows(message: LeaderFrame, rows: list[LeaderRow]) -> LeaderFrame:
+def _with_rows(message: LeaderFrame, rows: list[LeaderRow]) -> LeaderFrame:
     for handle, high_watermark, log_start, length in rows:
         message.handles.append(handle)
         message.high_watermarks.append(high_watermark)
@@ -115,26 +105,26 @@ def with_rows(message: LeaderFrame, rows: list[LeaderRow]) -> LeaderFrame:
     return message
 
 
-def rows_in(message: LeaderFrame) -> list[LeaderRow]:
+def _rows_in(message: LeaderFrame) -> list[LeaderRow]:
     lists = (message.handles, message.high_watermarks, message.log_start_offsets, message.lengths)
     if len(set(map(len, lists))) > 1 or len(message.rows) % LEADER_ROW.size:
         raise FrameError("a leader frame has lists of different lengths, or an incomplete row")
     return [*zip(*lists, strict=True), *LEADER_ROW.iter_unpack(message.rows)]
 
 
-def with_offsets(message: FollowerFrame, offsets: dict[int, int]) -> FollowerFrame:
+def _with_offsets(message: FollowerFrame, offsets: dict[int, int]) -> FollowerFrame:
     message.ack_handles.extend(offsets.keys())
     message.ack_offsets.extend(offsets.values())
     return message
 
 
-def acknowledgements_in(message: FollowerFrame) -> list[Acknowledgement]:
+def _acknowledgements_in(message: FollowerFrame) -> list[Acknowledgement]:
     if len(message.ack_handles) != len(message.ack_offsets) or len(message.rows) % FOLLOWER_ROW.size:
         raise FrameError("a follower frame has unequal numbers of ack handles and offsets, or an incomplete row")
     return [*zip(message.ack_handles, message.ack_offsets, strict=True), *FOLLOWER_ROW.iter_unpack(message.rows)]
 
 
-def with_batches(rows: Iterable[LeaderRow], batches: memoryview) -> list[PartitionPart]:
+def _with_batches(rows: Iterable[LeaderRow], batches: memoryview) -> list[PartitionPart]:
     """Pair each row with its batches. The rows must use up all of `batches`."""
     parts = []
     position = 0

@@ -20,8 +20,9 @@ from broker.replication import imported_start
 from broker.replication.frames import (
     Acknowledgement,
     FrameError,
-    Framing,
     LeaderRow,
+    decode_follower,
+    encode_leader,
 )
 from broker.replication.partition import Partition
 from broker.replication.refusals import log_refusal, metadata_refusal, start_refusal
@@ -76,7 +77,7 @@ class Subscription:
     def __init__(
         self, session: "LeaderSession", handle: int, partition: Partition, next_offset: int, purge: Purge | None
     ) -> None:
-        #: That of the follower's log. None for a follower before release 0.6.0.
+        #: That of the follower's log. None if the follower has not sent it.
         self.purge = purge
         self.session = session
         self.handle = handle
@@ -153,7 +154,6 @@ class LeaderSession:
         *,
         broker_id: int,
         broker_epoch: int,
-        framing: Framing,
         find: Callable[[TopicIdPartition], Partition | None],
         limits: SessionLimits,
         wake: Callable[[], None],
@@ -166,7 +166,6 @@ class LeaderSession:
         self._on_failure = on_failure
         self.broker_id = broker_id
         self.broker_epoch = broker_epoch
-        self._framing = framing
         self._find = find
         self._limits = limits
         self._wake = wake
@@ -175,7 +174,7 @@ class LeaderSession:
         self._call_later_ms = call_later_ms
         self._throttles = throttles
         self._subscriptions: dict[int, Subscription] = {}
-        #: The capabilities from the follower's Hello. A follower of the first 0.1.0 has neither.
+        #: The capabilities from the follower's Hello. A generated stub (proto/README.md) may have neither.
         self._supports_echo = False
         self._reads_short_frames = False
         #: The latest echo number, and whether it still has to be sent.
@@ -204,7 +203,7 @@ class LeaderSession:
 
     def receive(self, frame: Buffer, now_ms: int) -> None:
         """Handle a received frame. Raises FrameError if the follower violates the protocol or has stopped reading."""
-        message, acknowledgements = self._framing.decode_follower(frame)
+        message, acknowledgements = decode_follower(frame)
         if message is not None:
             self._on_subscriptions(message, now_ms)
         self._on_acknowledgements(acknowledgements, now_ms)
@@ -450,10 +449,10 @@ class LeaderSession:
     def _header(self, rows: list[LeaderRow]) -> bytes:
         """Encode the frame header, with any pending refusals and echo request."""
         if self._reads_short_frames and not (self._refusals or self._echo_due):
-            return self._framing.encode_leader(None, rows)
+            return encode_leader(None, rows)
         header = LeaderFrame(refusals=self._refusals, echo=self._echo if self._echo_due else 0)
         self._refusals, self._echo_due = [], False
-        return self._framing.encode_leader(header, rows)
+        return encode_leader(header, rows)
 
     def _add_to_frame(
         self,

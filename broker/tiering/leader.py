@@ -70,8 +70,6 @@ class TieringServices(NamedTuple):
     lost_ends: Callable[[Partition], list[int]]
     #: Returns the `policy.pending_bytes_max` of this broker's disk.
     pending_bytes_max: Callable[[], int | None]
-    #: Returns whether all brokers can read pages.
-    may_write_pages: Callable[[], bool]
     on_storage_error: Callable[[OSError], None]
 
 
@@ -84,8 +82,7 @@ async def write_manifest(
 ) -> Committed:
     """Write all that the commit `sequence` needs, with the older entries in pages. Raises StoreError."""
     name = names.new_manifest(directory, sequence, services.rng.uuid(), await services.marks.claim())
-    if services.may_write_pages():
-        manifest = manifest._replace(entries=await finish(writer.folded(manifest.entries)))
+    manifest = manifest._replace(entries=await finish(writer.folded(manifest.entries)))
     await services.bucket.write_pages(writer)
     if writer.content:
         # Pages list evicted records, and must not have gone to a store that has just taken the place of the right one.
@@ -304,7 +301,7 @@ class TieredLeader:
         remote, old = self._remote, self._committed
         start_offset = self.partition.tiers.start_offset
         has_outdated_start = remote.uploaded.manifest and (old.manifest.start_offset < start_offset or not old.name)
-        is_too_long = tree.needs_folding(old.manifest.entries) and self._services.may_write_pages()
+        is_too_long = tree.needs_folding(old.manifest.entries)
         if not (remote.is_enabled and (self._added or has_outdated_start or is_too_long)):
             return
         end_offset = max([old.manifest.end_offset, *(each.next_offset for each in self._added)])

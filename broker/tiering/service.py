@@ -35,7 +35,6 @@ from cluster.bucket.manifest import RemoteManifest
 from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition
-from cluster.metadata.releases import V0_6, V0_7
 from cluster.metadata.remote_log import Uploaded
 from cluster.metadata.topic_names import INTERNAL_TOPICS
 from cluster.seams import Clock, Disk, Net, Rng, Spawner, StoreError
@@ -96,7 +95,6 @@ class Tiering:
             properties=properties,
             lost_ends=self._lost_ends,
             pending_bytes_max=lambda: self._pending_bytes_max,
-            may_write_pages=lambda: replicas.image.supports(V0_7.level),
             on_storage_error=replicas.on_storage_error,
         )
         self._export = StateExport(
@@ -258,7 +256,7 @@ class Tiering:
             if isinstance(each.role, LeaderRole) and each.tiers.remote is None
             if not (each.log.config.compacted or each.topic in INTERNAL_TOPICS)
         ]
-        if items and self._replicas.image.supports(V0_6.level):
+        if items:
             errors = await self._services.commits.commit_all(items)
             if None in errors:
                 log.info("tiered storage begins for %d partitions", errors.count(None))

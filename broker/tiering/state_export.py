@@ -36,7 +36,6 @@ from cluster.ids import TopicIdPartition, Uuid
 from cluster.metadata.exports import without_node_secrets
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import ResourceType
-from cluster.metadata.releases import V0_7
 from cluster.metadata.remote_log import COPIED_TOPICS, ENABLE, is_set
 from cluster.metadata.snapshot import encode_image
 from cluster.metadata.topic_names import CONSUMER_OFFSETS, SCHEMAS
@@ -218,7 +217,7 @@ class StateExport:
             await read_groups(self._apis, image, self._stored_topics(image), Pacer(self._clock))
         ).items():
             by_partition.setdefault(partition_for(group_id, count), {})[group_id] = group
-        if names.POINTS not in self._written and image.supports(V0_7.level):
+        if names.POINTS not in self._written:
             await self._announce_points(image)
         await self._announce(names.GROUPS, {each.partition: epoch for each, epoch in epochs.items()})
         for partition, epoch in epochs.items():

@@ -2,8 +2,8 @@
 
 `check` runs before an upgrade. It fails if a setting is invalid, if the upgrade would remove a voter or a broker with
 replicas, if a restart would stop writes, or if it cannot find that out. `finish` runs after it: it adds voters,
-unregisters the brokers that were stopped, and creates topics. The variable WANTED holds the fields of `Wanted` as JSON.
-The last three fields have variables of their own, because an image before 0.7.0 refuses fields that it does not know.
+unregisters the brokers that were stopped, and creates topics. The variable WANTED holds the fields of `Wanted` as JSON,
+except the last three, which are in SETTINGS, ALLOW_OUTAGE and UNCHANGED.
 """
 
 import asyncio

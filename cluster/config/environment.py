@@ -9,7 +9,7 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from cluster.config.changed_meanings import escape_warnings
+from cluster.config.escape_warnings import escape_warnings
 from cluster.config.keys import BROKER_KEYS
 from cluster.config.properties import parse_value
 from cluster.config.unsupported_keys import is_unsupported

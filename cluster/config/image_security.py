@@ -12,10 +12,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import field
 from typing import Final
 
-from cluster.config.changed_meanings import escape_warnings
+from cluster.config.escape_warnings import escape_warnings
 from cluster.config.open_listeners import Demand
 from cluster.config.properties import parse_value
 from cluster.config.sasl import MECHANISMS, OAUTHBEARER, PLAIN
+from cluster.config.text import decode_text
 from cluster.config.values import ConfigError
 from cluster.security.jaas import JaasError, LoginModule, parse_file, render
 from cluster.structures.value_class import value_class
@@ -180,7 +181,7 @@ def _from_files(environment: Mapping[str, str], files: Mapping[str, bytes]) -> d
         if path:
             if path not in files:
                 raise ConfigError(f"{name}_FILE names {path}, which does not exist")
-            values[name] = _text(files[path])
+            values[name] = _text(files, path)
     return values
 
 
@@ -195,19 +196,18 @@ def _stores(environment: Mapping[str, str], files: Mapping[str, bytes]) -> Itera
             yield f"ssl.{store}.location", f"{_SECRETS}/{name}"
     for variable, key in _CREDENTIALS.items():
         if environment.get(variable):
-            content = files.get(f"{_SECRETS}/{environment[variable]}")
-            if content is None:
+            if (path := f"{_SECRETS}/{environment[variable]}") not in files:
                 # Do not show the value: some users put the password itself in this variable.
                 raise ConfigError(f"{variable} does not name a file in {_SECRETS}, where the password should be")
-            yield key, parse_value(_text(content), variable)
+            yield key, parse_value(_text(files, path), variable)
 
 
 def _escapes(environment: Mapping[str, str], files: Mapping[str, bytes]) -> Iterator[str]:
     """Yield warnings about backslashes in store passwords, which the images copy into a properties file."""
     yield from escape_warnings("KAFKA_CERTIFICATE_PASSWORD", environment.get("KAFKA_CERTIFICATE_PASSWORD", ""))
     for variable in _CREDENTIALS:
-        content = files.get(f"{_SECRETS}/{environment.get(variable)}", b"")
-        yield from escape_warnings(f"the file of {variable}", _text(content))
+        if (path := f"{_SECRETS}/{environment.get(variable)}") in files:
+            yield from escape_warnings(f"the file of {variable}", _text(files, path))
 
 
 def _certificate_directories(environment: Mapping[str, str]) -> Sequence[str]:
@@ -223,8 +223,8 @@ def _bitnami_stores(environment: Mapping[str, str], files: Mapping[str, bytes]) 
         # `node_config` reports the missing store later.
         return
     if is_pem:
-        yield "ssl.keystore.key", _text(files[f"{directory}/{_PEM[0]}"])
-        yield "ssl.keystore.certificate.chain", _text(files[f"{directory}/{_PEM[1]}"])
+        yield "ssl.keystore.key", _text(files, f"{directory}/{_PEM[0]}")
+        yield "ssl.keystore.certificate.chain", _text(files, f"{directory}/{_PEM[1]}")
     else:
         yield "ssl.keystore.location", f"{directory}/{_STORES[0]}"
     trusted = f"{directory}/{_PEM[2] if is_pem else _STORES[1]}"
@@ -333,7 +333,7 @@ def _keys_from_jaas_file(
     if path not in files:
         raise ConfigError(f"KAFKA_OPTS names {path}, but that JAAS file does not exist")
     try:
-        sections = parse_file(_text(files[path]))
+        sections = parse_file(_text(files, path))
     except JaasError as error:
         raise ConfigError(f"{path}, which KAFKA_OPTS names, {error}") from None
     for name in sasl_listeners:
@@ -359,6 +359,6 @@ def _split_list(text: str) -> list[str]:
     return re.split(r"[,;\s]+", text.strip(" ,;\n")) if text.strip(" ,;\n") else []
 
 
-def _text(content: bytes) -> str:
+def _text(files: Mapping[str, bytes], path: str) -> str:
     """Decode a file and strip trailing line breaks, as shell command substitution does."""
-    return content.decode("utf-8", "replace").rstrip("\r\n")
+    return decode_text(files[path], path).rstrip("\r\n")

@@ -96,7 +96,7 @@ def probe_link(properties: BrokerProperties) -> NodeLink:
     """Return the settings with which a controller probes brokers for liveness.
 
     A probe is plaintext, and presents the broker's key (see `node.runtime.node_auth`). Nodes with `node-N` certificates
-    use TLS instead, because brokers before 0.3.0 with such certificates reject plaintext probes.
+    use TLS instead.
     """
     link = cluster_wide_link(properties)
     return NodeLink() if link is None else replace(link, without_node_name=NodeLink())

@@ -175,7 +175,7 @@ class StatusResponse:
     observers: tuple[VoterStatus, ...] = ()
     #: The controllers that this node knows, sorted by id.
     controllers: tuple[ControllerAddress, ...] = ()
-    #: This node's wall clock. None before 0.8.0.
+    #: This node's wall clock.
     wall_ms: int | None = None
 
 

@@ -1,7 +1,10 @@
 """The releases that changed what nodes must agree on, with one step for each release.
 
-The nodes of a cluster may run different releases. A broker starts a new behaviour only when
+The nodes of a cluster may run this release and the previous one. A broker starts a new behaviour only when
 `image.supports(RELEASE.level)`, and a controller decides in a new way only when `stamp.rules >= RELEASE.rules`.
+The broker's check goes once `OLDEST_PEER` has reached that step. The controller's check stays for ever, because the
+commands of a stored journal are decided again at each start.
+
 Journals store both numbers, so a released number never changes. No release had a number that is missing here.
 """
 
@@ -51,11 +54,21 @@ V0_11: Final = Release("0.11.0", level=17, rules=13)
 #: In ascending order of both numbers.
 RELEASES: Final = (V0_1_FIRST, V0_1, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, V0_9, V0_10, V0_11)
 CURRENT: Final = RELEASES[-1]
+#: The step of the previous release. Stored data of every release is readable, but no older node may run in the cluster.
+OLDEST_PEER: Final = V0_11
 
 
 def release_of_level(level: int) -> Release:
     """Return the newest release whose behaviour a broker with this `feature_level_max` supports."""
     return next((each for each in reversed(RELEASES) if each.level <= level), V0_1_FIRST)
+
+
+def why_unsupported(node: str) -> str:
+    """Return the message that refuses a node of a release before `OLDEST_PEER`."""
+    return (
+        f"{node} runs a release before {OLDEST_PEER.name}, and cannot be in one cluster with this release -> upgrade "
+        "release by release, or stop all nodes before you start the first one with this release"
+    )
 
 
 def is_known_under(rules: int, release: Release) -> bool:

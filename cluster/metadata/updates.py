@@ -1,7 +1,6 @@
 """Apply a WatchUpdate from the controller to a broker's metadata image. No I/O.
 
-Brokers need only the records, not their causes. Controllers send empty causes, and the causes that controllers of
-releases before 0.3.0 send are not decoded.
+Brokers need only the records, not their causes. Controllers send empty causes, which are not decoded.
 """
 
 from cluster.metadata.image import MetadataImage

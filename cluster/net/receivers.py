@@ -1,7 +1,7 @@
 """Each request between nodes names its receiver and its cluster, because addresses change hands. No I/O.
 
 A process refuses a request that is meant for another, and closes the connection. The caller then resolves the name
-again. A release before 0.9.0 neither sends nor checks the names.
+again.
 """
 
 from typing import Final

@@ -14,7 +14,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n!blumfeld/cluster/rpc/broker.proto\x12\x0f\x62lumfeld.broker\"\x05\n\x03Raw\"-\n\x13ReadErasuresRequest\x12\x16\n\x0e\x61\x66ter_sequence\x18\x01 \x01(\x03\"\xa9\x01\n\x14ReadErasuresResponse\x12\x10\n\x08sequence\x18\x01 \x01(\x03\x12?\n\x08\x65rasures\x18\x02 \x03(\x0b\x32-.blumfeld.broker.ReadErasuresResponse.Erasure\x1a>\n\x07\x45rasure\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x11\n\tpartition\x18\x02 \x01(\x05\x12\x0e\n\x06offset\x18\x03 \x01(\x03\"\r\n\x0bPingRequest\"\'\n\x0cPingResponse\x12\x17\n\x0fmetadata_offset\x18\x01 \x01(\x03\x32\xbe\x04\n\x06\x42roker\x12\x31\n\x03\x41sk\x12\x14.blumfeld.broker.Raw\x1a\x14.blumfeld.broker.Raw\x12\x37\n\tReadClock\x12\x14.blumfeld.broker.Raw\x1a\x14.blumfeld.broker.Raw\x12\x36\n\x08ReadCopy\x12\x14.blumfeld.broker.Raw\x1a\x14.blumfeld.broker.Raw\x12\x39\n\x0bReadHistory\x12\x14.blumfeld.broker.Raw\x1a\x14.blumfeld.broker.Raw\x12:\n\x0cReadRemovals\x12\x14.blumfeld.broker.Raw\x1a\x14.blumfeld.broker.Raw\x12;\n\rReportOffsets\x12\x14.blumfeld.broker.Raw\x1a\x14.blumfeld.broker.Raw\x12:\n\x0cRestorePoint\x12\x14.blumfeld.broker.Raw\x1a\x14.blumfeld.broker.Raw\x12\x43\n\x04Ping\x12\x1c.blumfeld.broker.PingRequest\x1a\x1d.blumfeld.broker.PingResponse\x12[\n\x0cReadErasures\x12$.blumfeld.broker.ReadErasuresRequest\x1a%.blumfeld.broker.ReadErasuresResponse2?\n\x04Node\x12\x37\n\x05Login\x12\x14.blumfeld.broker.Raw\x1a\x14.blumfeld.broker.Raw(\x01\x30\x01\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n!blumfeld/cluster/rpc/broker.proto\x12\x0f\x62lumfeld.broker\"\x05\n\x03Raw\"-\n\x13ReadErasuresRequest\x12\x16\n\x0e\x61\x66ter_sequence\x18\x01 \x01(\x03\"\xa9\x01\n\x14ReadErasuresResponse\x12\x10\n\x08sequence\x18\x01 \x01(\x03\x12?\n\x08\x65rasures\x18\x02 \x03(\x0b\x32-.blumfeld.broker.ReadErasuresResponse.Erasure\x1a>\n\x07\x45rasure\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x11\n\tpartition\x18\x02 \x01(\x05\x12\x0e\n\x06offset\x18\x03 \x01(\x03\x32\xc0\x03\n\x06\x42roker\x12\x31\n\x03\x41sk\x12\x14.blumfeld.broker.Raw\x1a\x14.blumfeld.broker.Raw\x12\x36\n\x08ReadCopy\x12\x14.blumfeld.broker.Raw\x1a\x14.blumfeld.broker.Raw\x12\x39\n\x0bReadHistory\x12\x14.blumfeld.broker.Raw\x1a\x14.blumfeld.broker.Raw\x12:\n\x0cReadRemovals\x12\x14.blumfeld.broker.Raw\x1a\x14.blumfeld.broker.Raw\x12;\n\rReportOffsets\x12\x14.blumfeld.broker.Raw\x1a\x14.blumfeld.broker.Raw\x12:\n\x0cRestorePoint\x12\x14.blumfeld.broker.Raw\x1a\x14.blumfeld.broker.Raw\x12[\n\x0cReadErasures\x12$.blumfeld.broker.ReadErasuresRequest\x1a%.blumfeld.broker.ReadErasuresResponse2?\n\x04Node\x12\x37\n\x05Login\x12\x14.blumfeld.broker.Raw\x1a\x14.blumfeld.broker.Raw(\x01\x30\x01\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -29,12 +29,8 @@ if _descriptor._USE_C_DESCRIPTORS == False:
   _globals['_READERASURESRESPONSE']._serialized_end=278
   _globals['_READERASURESRESPONSE_ERASURE']._serialized_start=216
   _globals['_READERASURESRESPONSE_ERASURE']._serialized_end=278
-  _globals['_PINGREQUEST']._serialized_start=280
-  _globals['_PINGREQUEST']._serialized_end=293
-  _globals['_PINGRESPONSE']._serialized_start=295
-  _globals['_PINGRESPONSE']._serialized_end=334
-  _globals['_BROKER']._serialized_start=337
-  _globals['_BROKER']._serialized_end=911
-  _globals['_NODE']._serialized_start=913
-  _globals['_NODE']._serialized_end=976
+  _globals['_BROKER']._serialized_start=281
+  _globals['_BROKER']._serialized_end=729
+  _globals['_NODE']._serialized_start=731
+  _globals['_NODE']._serialized_end=794
 # @@protoc_insertion_point(module_scope)

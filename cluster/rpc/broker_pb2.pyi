@@ -31,13 +31,3 @@ class ReadErasuresResponse(_message.Message):
     sequence: int
     erasures: _containers.RepeatedCompositeFieldContainer[ReadErasuresResponse.Erasure]
     def __init__(self, sequence: _Optional[int] = ..., erasures: _Optional[_Iterable[_Union[ReadErasuresResponse.Erasure, _Mapping]]] = ...) -> None: ...
-
-class PingRequest(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
-
-class PingResponse(_message.Message):
-    __slots__ = ("metadata_offset",)
-    METADATA_OFFSET_FIELD_NUMBER: _ClassVar[int]
-    metadata_offset: int
-    def __init__(self, metadata_offset: _Optional[int] = ...) -> None: ...

@@ -107,7 +107,7 @@ class LeaderFrame(_message.Message):
     def __init__(self, handles: _Optional[_Iterable[int]] = ..., high_watermarks: _Optional[_Iterable[int]] = ..., log_start_offsets: _Optional[_Iterable[int]] = ..., lengths: _Optional[_Iterable[int]] = ..., refusals: _Optional[_Iterable[_Union[Refusal, _Mapping]]] = ..., echo: _Optional[int] = ..., rows: _Optional[bytes] = ..., batches: _Optional[bytes] = ...) -> None: ...
 
 class Refusal(_message.Message):
-    __slots__ = ("handle", "error_code", "diverging", "diverging_epoch", "diverging_end_offset", "log_start_offset", "removals", "producers", "cause", "segment_base_offsets", "epochs", "high_watermark")
+    __slots__ = ("handle", "error_code", "diverging_epoch", "diverging_end_offset", "log_start_offset", "removals", "producers", "cause", "segment_base_offsets", "epochs", "high_watermark")
     class Cause(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         UNNAMED: _ClassVar[Refusal.Cause]
@@ -130,7 +130,6 @@ class Refusal(_message.Message):
     ABOVE_LOG_START: Refusal.Cause
     HANDLE_FIELD_NUMBER: _ClassVar[int]
     ERROR_CODE_FIELD_NUMBER: _ClassVar[int]
-    DIVERGING_FIELD_NUMBER: _ClassVar[int]
     DIVERGING_EPOCH_FIELD_NUMBER: _ClassVar[int]
     DIVERGING_END_OFFSET_FIELD_NUMBER: _ClassVar[int]
     LOG_START_OFFSET_FIELD_NUMBER: _ClassVar[int]
@@ -142,7 +141,6 @@ class Refusal(_message.Message):
     HIGH_WATERMARK_FIELD_NUMBER: _ClassVar[int]
     handle: int
     error_code: int
-    diverging: bool
     diverging_epoch: int
     diverging_end_offset: int
     log_start_offset: int
@@ -152,7 +150,7 @@ class Refusal(_message.Message):
     segment_base_offsets: _containers.RepeatedScalarFieldContainer[int]
     epochs: _containers.RepeatedCompositeFieldContainer[Span]
     high_watermark: int
-    def __init__(self, handle: _Optional[int] = ..., error_code: _Optional[int] = ..., diverging: bool = ..., diverging_epoch: _Optional[int] = ..., diverging_end_offset: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., removals: _Optional[_Union[Removals, _Mapping]] = ..., producers: _Optional[bytes] = ..., cause: _Optional[_Union[Refusal.Cause, str]] = ..., segment_base_offsets: _Optional[_Iterable[int]] = ..., epochs: _Optional[_Iterable[_Union[Span, _Mapping]]] = ..., high_watermark: _Optional[int] = ...) -> None: ...
+    def __init__(self, handle: _Optional[int] = ..., error_code: _Optional[int] = ..., diverging_epoch: _Optional[int] = ..., diverging_end_offset: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., removals: _Optional[_Union[Removals, _Mapping]] = ..., producers: _Optional[bytes] = ..., cause: _Optional[_Union[Refusal.Cause, str]] = ..., segment_base_offsets: _Optional[_Iterable[int]] = ..., epochs: _Optional[_Iterable[_Union[Span, _Mapping]]] = ..., high_watermark: _Optional[int] = ...) -> None: ...
 
 class ReadViewRequest(_message.Message):
     __slots__ = ()

@@ -22,7 +22,6 @@ from broker.coordinator.open_transactions import Producer
 from broker.coordinator.shard import EVENT_WORK
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import ZERO_UUID, Uuid
-from cluster.metadata.releases import V0_10
 from cluster.tasks.steps import Budget
 from cluster.wire.codec import decode_versioned
 from cluster.wire.messages.internal_records import (
@@ -213,8 +212,7 @@ class OffsetRequests:
         return None if topic is None else topic.name
 
     def _id_to_store(self, name: str | None) -> Uuid | None:
-        image = self._context.image
-        return image.topic_ids.get(name) if name is not None and image.supports(V0_10.level) else None
+        return None if name is None else self._context.image.topic_ids.get(name)
 
     def _check_metadata(self, metadata: str) -> ErrorCode:
         """Check the length of an offset's metadata. Kafka's setting says bytes, but Kafka counts UTF-16 code units."""

@@ -110,8 +110,6 @@ class DeletedSegments:
     def __init__(self, disk: Disk) -> None:
         self._disk = disk
         self.is_enabled: Callable[[], bool] = lambda: False
-        #: False while the broker may go back to 0.9.0, which would never remove a file with a size in its name.
-        self.may_name_sizes: Callable[[], bool] = lambda: False
         self.wall_ms: Callable[[], int] = lambda: 0
         #: Advances only while a broker runs on this directory.
         self.running_ms = 0
@@ -160,9 +158,9 @@ class DeletedSegments:
         renames: Renames = []
         stamp = (origin.partition, origin.topic_id, origin.cause, self.running_ms, max(self.wall_ms(), 0))
         for offsets, size in (each for each in segments if each[0]):
-            base, end, named_size = offsets.start, offsets.stop, size if self.may_name_sizes() else 0
+            base, end = offsets.start, offsets.stop
             whole = DeletedSegment(
-                *stamp, origin.partition_count, base, base, min(max(origin.offsets.stop, base), end), end, named_size
+                *stamp, origin.partition_count, base, base, min(max(origin.offsets.stop, base), end), end, size
             )
             if kept := whole.starting_at(max(origin.offsets.start, self.erasures.offset_of(whole.key))):
                 source = f"{names.partition_directory(origin.partition)}/{names.segment_file(base, names.LOG_SUFFIX)}"

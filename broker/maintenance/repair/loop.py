@@ -32,7 +32,6 @@ from broker.replication.manager import ReplicaManager
 from broker.replication.partition import Partition
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
-from cluster.metadata.releases import V0_6
 from cluster.seams import Clock, Net, Unreadable
 from cluster.tasks.wakeup import Wakeup
 
@@ -212,7 +211,7 @@ class LogRepair:
     def _hand_over_if_due(self, partition_log: PartitionLog, case: _Case) -> None:
         """Let another replica lead if a repair takes long, or if the followers wait for offsets that nobody has."""
         partition = self._replicas.of_log(partition_log)
-        if partition is None or not partition_log.damage() or not self._replicas.image.supports(V0_6.level):
+        if partition is None or not partition_log.damage():
             return
         is_slow = case.hand_over_ms is not None and self._clock.now_ms() >= case.hand_over_ms
         if (leadership := partition.leadership) is None:

@@ -60,7 +60,7 @@ class Sources:
                 self.histories[broker] = history
 
     async def _history(self, broker: int) -> History | None:
-        return await self._copies.request_history(broker, self._key, is_compacted=self._log.config.compacted)
+        return await self._copies.request_history(broker, self._key)
 
     def compatible(self, offset: int) -> list[int]:
         """Return the replicas whose batches from `offset` on may stand among this log's. See `Purge`."""

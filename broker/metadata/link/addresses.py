@@ -26,7 +26,7 @@ class ControllerAddresses:
         return dict(sorted((learned | self._configured | self._responded).items()))
 
     def voters(self) -> dict[int, Endpoint]:
-        """Return the address of every voter, sorted by id. Controllers before 0.3.0 do not report them."""
+        """Return the address of every voter, sorted by id."""
         ids = {each.controller_id for each in self._learned.values() if each.is_voter} or self._configured.keys()
         return {controller_id: address for controller_id, address in self.all().items() if controller_id in ids}
 

@@ -26,5 +26,5 @@ async def query_history(context: LinkContext, active_id: int | None, query: Hist
             failures.append(f"controller {voter_id}: {error}")
     raise KafkaError(
         ErrorCode.REQUEST_TIMED_OUT,
-        f"no controller returned the history; they are down or run a release before 0.3.0 ({'; '.join(failures)})",
+        f"no controller returned the history ({'; '.join(failures)})",
     )

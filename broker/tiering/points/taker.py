@@ -14,7 +14,6 @@ from cluster.bucket import names, points
 from cluster.bucket.points import Point, PointLog
 from cluster.ids import TopicIdPartition, broker_name
 from cluster.metadata.image import TopicImage
-from cluster.metadata.releases import V0_7
 from cluster.metadata.remote_log import COPIED_TOPICS
 from cluster.metadata.store_history import GIVEN_UP
 from cluster.metadata.topic_names import CONSUMER_OFFSETS
@@ -124,7 +123,7 @@ class PointTaker:
         return names.cluster_directory(self._images.image)
 
     async def _work(self) -> None:
-        if not (self._services.watch.is_first() and self._images.image.supports(V0_7.level)):
+        if not self._services.watch.is_first():
             self._newest = None
             return
         if self._newest is None or self._is_replaced or self._refusals != self._services.marks.refusals:

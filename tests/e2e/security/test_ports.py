@@ -10,16 +10,17 @@ from pathlib import Path
 import grpc
 import pytest
 
-from cluster.net.earlier_paths import EARLIER_PATHS
 from cluster.net.grpc_net import PEER_KEY
+from cluster.net.peer_releases import DECLARED_PATHS
 from testkit.local.cluster import CONTROLLER_PORT_OFFSET, HOST
 from tests.e2e.harness import Load, wait_for, write_in_a_transaction
 from tests.e2e.security.secured import secured_cluster
+from tests.unit.cluster.net.declared_calls import DECLARED
 from tests.unit.cluster.security.certificate_authority import Authority
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="it finds the sockets of processes in /proc")
 
-METHODS = [path for declared, earlier in EARLIER_PATHS.items() for path in (declared, earlier)]
+METHODS = [*DECLARED, *DECLARED_PATHS]
 AUTHORITY = Authority()
 NODE = AUTHORITY.issue("kafka")
 MODULE = 'org.apache.kafka.common.security.{} required username="node" password="secret";'

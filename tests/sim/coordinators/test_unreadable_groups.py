@@ -9,22 +9,23 @@ from broker.coordinator.groups.shard import GroupShard
 from client.admin.health import check_health
 from client.offsets import OffsetAndMetadata
 from cluster.errors import KafkaError
-from cluster.metadata.releases import V0_9
+from cluster.metadata.releases import OLDEST_PEER
 from cluster.wire.primitives import DecodeError
 from tests.sim.tiering.tiered_cluster import T0, TieredCluster
 from tests.unit.controller.world import registration
 
 
-@pytest.mark.parametrize("has_offsets", [False, True])
-def test_a_broker_that_cannot_read_the_stored_offsets_is_refused(has_offsets):
+@pytest.mark.parametrize(
+    ("level", "refusal"),
+    # A supported broker gets as far as the next check.
+    [(OLDEST_PEER.level - 1, "release by release, or stop all nodes"), (OLDEST_PEER.level, "already running")],
+)
+def test_a_broker_from_before_the_previous_release_is_refused(level, refusal):
     async def story(lab):
         await lab.create()
-        if has_offsets:
-            await lab.admin.alter_group_offsets("g", {T0: OffsetAndMetadata(0)})
         link = lab.world.machines[1].running["broker"].server._link
-        # Without offsets, the registration gets as far as the next check.
-        with pytest.raises(KafkaError, match="format that broker 1 cannot read" if has_offsets else "already running"):
-            await link.submit(replace(registration(1), cluster_id="", feature_level_max=V0_9.level), 5000)
+        with pytest.raises(KafkaError, match=refusal):
+            await link.submit(replace(registration(1), cluster_id="", feature_level_max=level), 5000)
 
     TieredCluster().run(story)
 

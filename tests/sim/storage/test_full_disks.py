@@ -10,8 +10,6 @@ import pytest
 from client.admin.admin import HIGH_WATERMARK, NewTopic
 from client.admin.cluster import ElectionType
 from client.producer.producer import Producer
-from cluster.metadata.releases import CURRENT, V0_8
-from controller import brokers
 from tests.guarantees.rows import NODES, started
 from tests.sim.replication.site import Site
 from tests.sim.storage.small_disks import KEY, latest_values, small_disks
@@ -114,11 +112,7 @@ def incarnations(site):
     return {each.incarnation_id for each in site.image.brokers.values()}
 
 
-@pytest.mark.parametrize("has_earlier_controller", [False, True])
-def test_brokers_resume_without_a_restart_unless_a_node_runs_an_earlier_release(monkeypatch, has_earlier_controller):
-    if has_earlier_controller:
-        monkeypatch.setattr(brokers, "V0_8", V0_8._replace(rules=CURRENT.rules + 1))
-
+def test_brokers_resume_without_a_restart():
     async def story(site):
         await fill_disks(site)
         before = incarnations(site)
@@ -127,7 +121,7 @@ def test_brokers_resume_without_a_restart_unless_a_node_runs_an_earlier_release(
         await site.until(lambda: len(state(site).isr) == 3)
         async with site.client(Producer) as producer:
             assert (await (await producer.send(KEY.topic, b"order"))).offset == RECORDS
-        assert len(before & incarnations(site)) == (0 if has_earlier_controller else 3)
+        assert len(before & incarnations(site)) == 3
 
     Site(seed=2).run(story)
 

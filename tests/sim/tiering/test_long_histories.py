@@ -4,11 +4,10 @@ import asyncio
 
 import pytest
 
-from broker.tiering import collector, service
+from broker.tiering import collector
 from client.producer.producer import Producer
 from cluster.bucket import names
 from cluster.bucket.bucket import Bucket
-from cluster.metadata.releases import CURRENT, V0_7
 from tests.sim.tiering.tiered_cluster import T0, TieredCluster, simulated, values
 from tests.sim.tiering.tiered_steps import garbage, lose
 from tools.backup import bucket_check
@@ -44,10 +43,12 @@ def test_a_commit_an_election_and_an_expiry_list_no_segments(monkeypatch):
     TieredCluster().run(story)
 
 
-def test_a_manifest_gets_pages_only_once_all_brokers_read_them(monkeypatch):
+def test_a_manifest_without_pages_gets_them(monkeypatch):
+    """Release 0.6.0 wrote no pages."""
+
     async def story(lab):
         with monkeypatch.context() as patch:
-            patch.setattr(service, "V0_7", V0_7._replace(level=CURRENT.level + 1))
+            patch.setattr("cluster.bucket.tree.PAGE_ENTRIES", 1000)
             await fill(lab)
             assert not lab.objects(names.PAGES)
             assert all(lab.store.objects[name].startswith(b"blumfeld 1 ") for name in lab.objects(names.MANIFESTS))

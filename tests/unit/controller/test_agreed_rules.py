@@ -12,48 +12,48 @@ from cluster.metadata.releases import CURRENT, V0_6, V0_7
 from cluster.metadata.serde import codec
 from cluster.metadata.snapshot import ControllerSnapshot
 from cluster.rpc import controller_pb2
-from controller.agreed_rules import NOT_ANNOUNCED, agree_on_rules
+from controller.agreed_rules import agree_on_rules
 from controller.decision_checksums import MARKER_FILE, DecisionsDiverged
 from controller.machine import RulesUnknown
 from controller.raft.barrier import StorageCorrupt
 from tests.unit.controller.raft_controllers import scenario
 from tests.unit.controller.world import World
 
-NEWER = CURRENT.rules + 1
+OLDER, NEWER = CURRENT.rules - 1, CURRENT.rules + 1
 
 
 @pytest.mark.parametrize("in_force", [V0_6.rules, V0_7.rules, CURRENT.rules])
 def test_the_rules_exceed_no_announcement_and_rise_only_when_all_have_announced(in_force):
-    for second, third, is_voter in product(*[(None, NOT_ANNOUNCED, CURRENT.rules, NEWER)] * 2, (True, False)):
+    for second, third, is_voter in product(*[(None, OLDER, CURRENT.rules, NEWER)] * 2, (True, False)):
         rules = agree_on_rules({1: NEWER, 2: second, 3: third}, (1, 2, 3) if is_voter else (1, 2), in_force).rules
-        if second and third:
-            assert rules == min(second, third)
-        elif second == NOT_ANNOUNCED or (third == NOT_ANNOUNCED and is_voter):
-            assert rules == min(in_force, V0_7.rules)
+        if second is None or third is None:
+            assert rules <= in_force
+        if is_voter:
+            assert rules == min(NEWER, second or in_force, third or in_force)
         else:
-            assert rules == in_force
+            assert rules == min(NEWER, second or in_force, max(third or in_force, in_force))
 
 
 @pytest.mark.long
 def test_the_rules_stay_until_the_last_voter_is_upgraded(caplog):
     async def story(controllers):
-        await controllers.start(1, 2, 3, rules=NOT_ANNOUNCED)
+        await controllers.start(1, 2, 3, rules=OLDER)
         for node_id in (1, 2):
             await controllers.kill(node_id)
             await controllers.start(node_id)
-            assert await controllers.stamped_rules() == V0_7.rules
+            assert await controllers.stamped_rules() == OLDER
         # A voter that is down may return with its earlier release, also if nobody remembers having heard it.
         await controllers.kill(1, 2, 3)
         await controllers.start(1, 2)
-        assert await controllers.stamped_rules() == V0_7.rules
+        assert await controllers.stamped_rules() == OLDER
         assert f"until controller 3 runs {CURRENT.name}" in caplog.text
         await controllers.start(3)
         assert await controllers.stamped_rules() == CURRENT.rules
         await controllers.kill(1, 2, 3)
         await controllers.start(1, 2)
         assert await controllers.stamped_rules() == CURRENT.rules
-        await controllers.start(3, rules=NOT_ANNOUNCED)
-        assert await controllers.stamped_rules() == V0_7.rules
+        await controllers.start(3, rules=OLDER)
+        assert await controllers.stamped_rules() == OLDER
 
     scenario(story)
 
@@ -61,7 +61,7 @@ def test_the_rules_stay_until_the_last_voter_is_upgraded(caplog):
 def test_a_controller_of_an_earlier_release_does_not_become_a_voter():
     async def story(controllers):
         await controllers.start(1, 2, 3)
-        await controllers.start(4, rules=NOT_ANNOUNCED)
+        await controllers.start(4, rules=OLDER)
         assert await controllers.stamped_rules() == CURRENT.rules
         refusal = await controllers.call(CHANGE_VOTERS, ChangeVotersRequest(controller_id=4, is_addition=True))
         assert "controller 4 runs an earlier release" in refusal.message

@@ -42,10 +42,10 @@ class Node:
             is_short_of_space=lambda: self.is_short_of_space,
         )
 
-    def hear(self, *broker_ids, skew_ms=0, offset=10, has_file=True):
+    def hear(self, *broker_ids, skew_ms=0, offset=10):
         for each in broker_ids:
             self.peers.on_response(self.image.brokers[each], self.now_ms, NOW + self.now_ms + skew_ms, offset)
-            self.settings.on_file(each, self.settings.own_file if has_file else {})
+            self.settings.on_file(each, self.settings.own_file)
         self.peers.on_round(())
 
     def removes(self):
@@ -86,10 +86,10 @@ def test_a_witness_is_of_another_node_and_machine_if_there_is_one(machines, own_
     assert node.removes() == removes
 
 
-def test_the_file_of_the_same_node_and_the_clock_of_an_earlier_release_are_no_witness():
+def test_the_file_of_the_same_node_and_the_clock_of_a_controller_are_no_witness():
     node = Node({1: "a", 1001: "a", 2: "b"}, [1, 1001])
     node.hear(1001)
-    node.hear(2, has_file=False)
+    node.peers.on_controller_clock(2, "b", NOW + node.now_ms)
     assert not node.removes()
 
 

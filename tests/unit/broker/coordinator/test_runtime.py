@@ -347,8 +347,9 @@ async def test_a_topic_that_is_created_again_before_the_shard_serves_has_no_offs
 
 
 @on_loop
-async def test_a_deletion_in_the_image_that_brings_the_leadership_removes_no_offset(tmp_path: Path) -> None:
-    """The previous coordinator may have known the new topic, and stored offsets for it."""
+async def test_a_deletion_in_the_image_that_brings_the_leadership_removes_no_offset(tmp_path, monkeypatch) -> None:
+    """An offset without a topic id, as releases before 0.10.0 stored it, may be one of the new topic."""
+    monkeypatch.setattr("broker.coordinator.groups.offset_requests.OffsetRequests._id_to_store", lambda *_: None)
     rig = await Rig(tmp_path, replicas=(1,)).start()
     rig.ask(commit_of(5), 7)
     rig.topics[OFFSETS] = [replace(rig.topics[OFFSETS][0], leader_epoch=7)]

@@ -1,10 +1,8 @@
 """Brokers that poll each other's views."""
 
 import asyncio
-from dataclasses import replace
 
 from broker.peer_state.polling import Polling
-from cluster.metadata.releases import CURRENT
 from cluster.seams import Refused, Unavailable
 from tests.fakes.clocks import LoopClock
 from tests.unit.broker.peer_state.rig import image_of, peer_table
@@ -67,9 +65,8 @@ class Broker:
         return response
 
 
-def three_brokers(image=None, level=CURRENT.level):
+def three_brokers(image=None):
     image = image or image_of(1, 2, 3)
-    image = replace(image, brokers={n: replace(each, feature_level_max=level) for n, each in image.brokers.items()})
     cluster = {}
     cluster.update({broker_id: Broker(cluster, broker_id, image) for broker_id in (1, 2, 3)})
     return cluster.values()

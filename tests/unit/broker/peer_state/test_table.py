@@ -5,7 +5,6 @@ from dataclasses import replace
 import pytest
 
 from broker.peer_state.table import CATCH_UP_MS, RECENT_MS, TICK_MS
-from cluster.metadata.releases import V0_6, V0_7
 from cluster.timeouts import ATTEMPT_MS
 from tests.fakes.clocks import ManualClock
 from tests.unit.broker.peer_state.rig import FENCING_MS, OVERDUE_MS, image_of, peer_table
@@ -143,14 +142,11 @@ def test_the_last_call_to_each_broker_shows_whether_the_metadata_is_current(
     assert [broker.peers.is_current(unless_down=each) for each in (False, True)] == [if_all_respond, unless_down]
 
 
-def test_fenced_brokers_and_brokers_without_a_clock_are_left_out():
-    image = image_of(1, 2, 3, 4, 5, fenced=(1,))
-    levels = {4: V0_7.level, 5: V0_6.level}
-    brokers = {n: replace(b, feature_level_max=levels.get(n, b.feature_level_max)) for n, b in image.brokers.items()}
-    broker = Broker(replace(image, brokers=brokers))
-    assert [each.broker_id for each in broker.peers.unfenced()] == [3, 4, 5]
-    assert [each.broker_id for each in broker.peers.with_clock()] == [1, 3, 4]
-    for each in (1, 3, 4, 5):
+def test_a_fenced_broker_is_not_reported_as_unreachable():
+    broker = Broker(image_of(1, 2, 3, 4, fenced=(1,)))
+    assert [each.broker_id for each in broker.peers.unfenced()] == [3, 4]
+    assert [each.broker_id for each in broker.peers.others()] == [1, 3, 4]
+    for each in (1, 3, 4):
         broker.fail_for(each, 2 * FENCING_MS)
     assert broker.peers.unreachable() == (3, 4)
 

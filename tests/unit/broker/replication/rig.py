@@ -7,7 +7,6 @@ from broker.log.files import FileCache
 from broker.quotas.token_bucket import TokenBucket
 from broker.replication.config import ReplicationConfig
 from broker.replication.follower_session import FollowerSession
-from broker.replication.frames import DECLARED_FRAMING
 from broker.replication.leader_session import LeaderSession, SessionLimits
 from broker.replication.partition import Partition
 from cluster.errors import ErrorCode
@@ -92,7 +91,6 @@ class Stream:
         *,
         leader_id: int,
         follower_id: int,
-        framing=DECLARED_FRAMING,
         in_flight_bytes: int = 1 << 20,
     ) -> None:
         self.now_ms = 0
@@ -109,7 +107,6 @@ class Stream:
         self.follower = follower
         self.leaders = [leader]
         self.leader_session = LeaderSession(
-            framing=framing,
             broker_id=follower_id,
             broker_epoch=100 + follower_id,
             find=lambda key: next((each for each in self.leaders if each.key == key), None),
@@ -122,7 +119,6 @@ class Stream:
             on_failure=self.failures.append,
         )
         self.follower_session = FollowerSession(
-            framing=framing,
             leader_id=leader_id,
             broker_id=follower_id,
             broker_epoch=100 + follower_id,

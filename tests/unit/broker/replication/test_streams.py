@@ -7,8 +7,9 @@ import pytest
 
 from broker.replication.flusher import Flusher
 from broker.replication.frames import (
-    DECLARED_FRAMING,
     FOLLOW_METHOD,
+    decode_follower,
+    decode_leader,
 )
 from broker.replication.leader_streams import HIGH_WATERMARK_DELAY_MS, OFFSETS_DELAY_MS
 from broker.replication.partition import Partition
@@ -87,7 +88,7 @@ class RecordingStream(Stream):
         self.received_frames: list[tuple[float, int, bool]] = []
 
     async def send(self, message: bytes) -> None:
-        _, parts = DECLARED_FRAMING.decode_leader(message)
+        _, parts = decode_leader(message)
         for handle, high_watermark, _, batches in parts:
             self.received_frames.append((asyncio.get_running_loop().time() * 1000, high_watermark, len(batches) > 0))
             if len(batches):
@@ -222,8 +223,7 @@ def test_a_slow_disk_delays_acks_only_for_topics_that_require_a_sync(tmp_path: P
                 )
                 header.batches = bytes(data) * 2
                 await stream.send(header.SerializeToString())
-                frame = FollowerFrame.FromString(await stream.recv())
-                for entry in zip(frame.ack_handles, frame.ack_offsets, strict=True):
+                for entry in decode_follower(await stream.recv())[1]:
                     acknowledged.put_nowait(entry)
             await stream.recv()
 

@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 
+from broker.log.deletion.deleted_segments import parse_name
 from cluster.records.batch import stamp
 from cluster.storage import DELETED_SEGMENTS
 from tests.fakes.virtual_loop import run
@@ -37,7 +38,7 @@ def expire_up_to(*offsets):
 
 
 def files(root):
-    return sorted((root / DELETED_SEGMENTS).glob("*.segment"), key=lambda each: int(each.name.split("-")[-4]))
+    return sorted((root / DELETED_SEGMENTS).glob("*.segment"), key=lambda each: parse_name(each.name).base_offset)
 
 
 def plain_batches(offsets, epoch=1):

@@ -4,6 +4,7 @@ import random
 
 import pytest
 
+from broker.log.deletion.deleted_segments import parse_name
 from cluster.records.batch import stamp
 from cluster.records.record import ControlType
 from cluster.storage import DELETED_SEGMENTS
@@ -33,7 +34,7 @@ def test_replicas_with_other_segments_yield_what_a_consumer_of_committed_records
         batches.append((offset, 1, batch))
     then = expire_up_to(rng.randrange(20, 50)) if seed % 2 else delete_topic
     roots = [replica(tmp_path / str(size), batches, size, then) for size in (300, 500, 700)]
-    end_offset = max(int(files(root)[-1].stem.rpartition("-")[2]) for root in roots)
+    end_offset = max(parse_name(files(root)[-1].name).next_offset for root in roots)
     values, committed = recovered(*roots)
     assert values == [b"%d" % offset for offset in sorted(visible) if offset < end_offset]
     assert committed.undecided == sum(offset < end_offset for each in pending.values() for offset in each)

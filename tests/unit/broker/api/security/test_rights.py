@@ -1,7 +1,5 @@
 """The APIs for users, ACLs and quotas, tested against the real controller logic."""
 
-from dataclasses import replace
-
 import pytest
 
 from broker.api.guards.access import AccessControl
@@ -39,7 +37,7 @@ from cluster.wire.messages.scram import (
 from tests.fakes.clocks import ManualClock
 from tests.unit.broker.api.rig import Broker
 from tests.unit.broker.network.wire_rig import on_loop
-from tests.unit.controller.world import World, registration
+from tests.unit.controller.world import World
 
 CONTEXT = RequestContext(1, "test", "PLAINTEXT", "10.0.0.9:5000")
 
@@ -60,19 +58,6 @@ class ImmediateController:
         if isinstance(result, CommandFailed):
             raise KafkaError(result.error_code, result.message)
         return result
-
-
-@on_loop
-async def test_commands_that_an_older_controller_cannot_read_are_rejected() -> None:
-    controller = ImmediateController()
-    controller.world = World(rules=4)
-    controller.world.disable_newer_features()
-    controller.world.do(replace(registration(1), feature_level_max=3))
-    controller.submit = None
-    api = AclsApi(controller=controller, access=_access())
-    (refused,) = (await api.create_acls(CreateAclsRequest(creations=[_creation()]), CONTEXT)).results
-    assert refused.error_code == ErrorCode.UNSUPPORTED_VERSION
-    assert "upgrade it first" in refused.error_message
 
 
 @on_loop

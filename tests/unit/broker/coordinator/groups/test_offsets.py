@@ -11,10 +11,11 @@ from broker.coordinator.effects import Caller
 from broker.coordinator.groups.group import GroupConfig
 from broker.coordinator.open_transactions import Producer
 from cluster.errors import ErrorCode, KafkaError
-from cluster.wire.codec import decode_versioned
+from cluster.wire.codec import decode_versioned, split_versioned
 from cluster.wire.messages.groups import JoinGroupRequest, JoinGroupRequestProtocol
 from cluster.wire.messages.internal_records import OffsetCommitKey, OffsetCommitValue
 from cluster.wire.messages.offsets import OffsetFetchRequestGroup
+from tests.unit.broker.api.rig import topic_id
 from tests.unit.broker.coordinator.groups.offsets_rig import (
     DAY_MS,
     PRODUCER,
@@ -44,7 +45,7 @@ def test_committed_offsets_are_fetched_and_others_are_minus_one() -> None:
 
 
 def test_offset_records_use_kafkas_format() -> None:
-    """Consoles and lag exporters read the topic: key version 1, value version 3."""
+    """Consoles and lag exporters read the topic: key version 1, value version 3. The topic's id follows."""
     rig = OffsetsRig()
     rig.commit("readers", 7, partition=1, metadata="here", leader_epoch=4)
     ((key, value),) = rig.records
@@ -52,8 +53,9 @@ def test_offset_records_use_kafkas_format() -> None:
     assert decode_versioned(OffsetCommitKey, key) == OffsetCommitKey(group="readers", topic="orders", partition=1)
     assert value is not None
     assert value[:2] == b"\0\3"
-    assert decode_versioned(OffsetCommitValue, value) == OffsetCommitValue(
-        offset=7, leader_epoch=4, metadata="here", commit_timestamp=WALL_MS
+    assert split_versioned(OffsetCommitValue, value) == (
+        OffsetCommitValue(offset=7, leader_epoch=4, metadata="here", commit_timestamp=WALL_MS),
+        topic_id("orders"),
     )
 
 
@@ -62,7 +64,7 @@ def test_an_explicit_commit_timestamp_is_kept_and_minus_one_means_now() -> None:
     rig = OffsetsRig()
     rig.commit("readers", 1, version=1, commit_timestamp=WALL_MS - 5)
     rig.commit("readers", 1, version=1)
-    times = [decode_versioned(OffsetCommitValue, value or b"").commit_timestamp for _, value in rig.records]
+    times = [split_versioned(OffsetCommitValue, value)[0].commit_timestamp for _, value in rig.records]
     assert times == [WALL_MS - 5, WALL_MS]
 
 
