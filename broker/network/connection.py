@@ -41,9 +41,11 @@ from broker.requests.responses import (
     RequestContext,
 )
 from broker.requests.turns import Timed
+from cluster.diagnostics.denials import publish_denial
 from cluster.net.failures import report_failure
 from cluster.net.receive_buffer import RECEIVE_SIZE, ReceiveBuffer
 from cluster.seams import Buffer, Clock, Spawner
+from cluster.security.connection_denials import AuthenticationCause, ConnectionDenial
 from cluster.security.hosts import client_host
 from cluster.tasks import steps
 from cluster.wire.codec import read_message_in_steps
@@ -379,6 +381,7 @@ class ClientConnection(asyncio.BufferedProtocol):
         route = self._login.table.get(api_key)
         if route is None or version not in route.versions:
             if route is None and self._login.reason:
+                publish_denial(ConnectionDenial(AuthenticationCause.OTHER_AUTHENTICATION, self._login.reason))
                 raise CloseConnection(f"{api_name(api_key)} is rejected because {self._login.reason}")
             if route is None or route.unsupported is None:
                 raise CloseConnection(_unsupported_version(api_key, version, client_id, route))

@@ -153,8 +153,6 @@ class Connections:
         self.unsent_bytes += change
 
     def warn(self, text: str) -> None:
-        # A secured test cluster reports every failed authentication, also beyond the rate limit.
-        log.debug("%s", text)
         self._warnings.warn(text)
 
     def _sweep(self) -> None:

@@ -10,8 +10,10 @@ from broker.network.limits import ConnectionLimits
 from broker.requests.responses import DeferredResponse, HandlerResult, RawToken
 from broker.security.login import Challenge, LoggedIn, Login, LoginFailure, Mechanism, Step, Undecided
 from broker.security.login_backoff import LoginBackoff
+from cluster.diagnostics.denials import publish_denial
 from cluster.errors import ErrorCode
 from cluster.seams import Clock, Timer
+from cluster.security.connection_denials import ConnectionDenial
 from cluster.wire.messages.api_versions import ApiVersionsResponse
 from cluster.wire.messages.sasl import SaslAuthenticateResponse, SaslHandshakeResponse
 
@@ -146,10 +148,14 @@ class SaslSession:
 
     def _fail(self, failure: LoginFailure, response: Callable[[], Any]) -> DeferredResponse[Any]:
         """Send the failure after the configured delay, and then close the connection."""
-        self._connection.warn(f"login failed: {failure.reason}")
+        self._report(failure)
         return _Delayed(
             self._authenticator.clock, self._authenticator.failure_delay_ms, response, self._connection.finish
         )
+
+    def _report(self, failure: LoginFailure) -> None:
+        publish_denial(ConnectionDenial(failure.cause, failure.reason, failure.user))
+        self._connection.warn(f"login failed: {failure.reason}")
 
     def _delayed_response(self, response_to: Callable[[Step], Any], step: Step | Undecided, deadline_ms: int) -> Any:
         """Return the response to a token that was delayed already. A failure is not delayed a second time."""
@@ -160,7 +166,7 @@ class SaslSession:
             self._connection.abort()
             return None
         if isinstance(step, LoginFailure):
-            self._connection.warn(f"login failed: {step.reason}")
+            self._report(step)
             self._connection.finish()
             return self._failure_response(response_to(step))
         return response_to(step)

@@ -8,6 +8,7 @@ from collections import Counter
 from typing import Final
 
 from broker.security.recent_denials import RecentDenials
+from cluster.diagnostics.denials import publish_denial
 from cluster.seams import Clock
 from cluster.security.acls import Access, AclOperation, AclResourceType
 
@@ -39,8 +40,7 @@ class AuditLog:
         """Log that `principal` was denied an operation."""
         access = Access(principal, host, operation, kind, name)
         self.recent.add(access, self._clock.wall_ms())
-        # A secured test cluster reports every denial, also beyond the rate limit.
-        log.debug("denied", extra={"access": access})
+        publish_denial(access)
         now_ms = self._clock.now_ms()
         if now_ms >= self._until_ms:
             self._until_ms = now_ms + INTERVAL_MS

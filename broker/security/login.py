@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from typing import Final, Protocol, TypeAlias
 
 from cluster.errors import ErrorCode
+from cluster.security.connection_denials import AuthenticationCause
 from cluster.security.principals import user
 from cluster.structures.value_class import value_class
 
@@ -49,6 +50,18 @@ class LoginFailure:
     #: The message for the log. It has no secrets and no unknown user names, which may be mistyped passwords.
     reason: str
     code: ErrorCode = ErrorCode.SASL_AUTHENTICATION_FAILED
+    cause: AuthenticationCause = AuthenticationCause.OTHER_AUTHENTICATION
+    #: Only a user that exists.
+    user: str | None = None
+
+
+def unknown_user(client_message: str) -> LoginFailure:
+    return LoginFailure(client_message, "there is no such user", cause=AuthenticationCause.UNKNOWN_USER)
+
+
+def wrong_password(client_message: str, name: str) -> LoginFailure:
+    reason = f"wrong password for user {name!r}"
+    return LoginFailure(client_message, reason, cause=AuthenticationCause.WRONG_PASSWORD, user=name)
 
 
 @value_class(frozen=True, slots=True)

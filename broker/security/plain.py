@@ -4,7 +4,7 @@ import hashlib
 import hmac
 from collections.abc import Mapping
 
-from broker.security.login import Authenticated, LoginFailure
+from broker.security.login import Authenticated, LoginFailure, unknown_user, wrong_password
 
 _INVALID_CREDENTIALS = "Authentication failed: Invalid username or password"
 
@@ -29,9 +29,9 @@ class PlainExchange:
         # Compare digests of equal length, even for an unknown user, so that the timing reveals nothing.
         is_correct = hmac.compare_digest(_digest(password), _digest(expected or ""))
         if expected is None:
-            return LoginFailure(_INVALID_CREDENTIALS, "there is no such user")
+            return unknown_user(_INVALID_CREDENTIALS)
         if not is_correct:
-            return LoginFailure(_INVALID_CREDENTIALS, f"wrong password for user {name!r}")
+            return wrong_password(_INVALID_CREDENTIALS, name)
         if authorization_id not in ("", name):
             reason = "Authentication failed: Client requested an authorization id that is different from username"
             return LoginFailure(reason, f"user {name!r} requested another user's authorization id")

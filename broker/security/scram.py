@@ -12,7 +12,14 @@ import re
 from collections.abc import Callable
 from typing import Final, NamedTuple, Protocol
 
-from broker.security.login import INVALID_CREDENTIALS, Authenticated, Challenge, LoginFailure
+from broker.security.login import (
+    INVALID_CREDENTIALS,
+    Authenticated,
+    Challenge,
+    LoginFailure,
+    unknown_user,
+    wrong_password,
+)
 from cluster.security.scram import ITERATIONS_MIN, ScramCredential, ScramMechanism, hmac_digest
 
 _NONCE: Final = r"r=(?P<nonce>[!-+\--~]+)"
@@ -116,9 +123,9 @@ class ScramExchange:
         stored_key = hashlib.new(self._mechanism.hash_name, client_key).digest()
         is_correct = hmac.compare_digest(stored_key, credential.stored_key)
         if not self._exists:
-            return self._failure("there is no such user")
+            return unknown_user(self._failure_message)
         if not is_correct:
-            return self._failure(f"wrong password for user {self._user_name!r}")
+            return wrong_password(self._failure_message, self._user_name)
         if self._authorization_id not in ("", self._user_name):
             return self._failure(f"user {self._user_name!r} requested another user's authorization id")
         verifier = hmac_digest(self._mechanism, credential.server_key, auth_message)

@@ -49,7 +49,10 @@ class NodeTls:
 
     async def accept(self, connection: socket.socket, connect: Connect, warn: Callable[[str], None]) -> bool:
         """See `accept_tls`."""
-        return await accept_tls(connection, connect, await self._server.renewed(), warn)
+        context = await self._server.renewed()
+        return await accept_tls(
+            connection, connect, context, lambda denial: warn(f"no TLS connection: {denial.reason}")
+        )
 
     def port(self, name: str, nodes: NodeServer) -> Port:
         """Create the TLS port that serves `nodes`.

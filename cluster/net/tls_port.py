@@ -7,18 +7,21 @@ from typing import Final
 
 from cluster.config.node import BoundListener
 from cluster.config.tls import CertificateStores, TlsSettings
+from cluster.diagnostics.denials import publish_denial
 from cluster.net.certificates import RenewableCertificates, RenewableContext, watch_expiry
 from cluster.net.first_bytes import TLS_HANDSHAKE
 from cluster.net.identity import CertificateExpiry, CertificateSource
 from cluster.net.port import Connect, HandshakeObserver, NodeServer, Port, peek
 from cluster.net.tls_server import (
     HANDSHAKE_S,
+    HANDSHAKE_TIMED_OUT,
     accept_tls,
     certificate_principal,
     peer_certificate,
     send_alert,
     server_context,
 )
+from cluster.security.connection_denials import ConnectionDenial, TlsCause
 from cluster.security.principals import ANONYMOUS
 
 #: The TLS alert "unexpected message", which shows a plaintext client that this port uses TLS.
@@ -84,6 +87,10 @@ class TlsPort(Port):
         return ANONYMOUS if certificate is None else certificate_principal(certificate, self._settings.principal_rules)
 
     async def _connect_client(self, client: socket.socket, connect: Connect, warn: Callable[[str], None]) -> bool:
+        def on_denial(denial: ConnectionDenial, detail: str = "") -> None:
+            publish_denial(denial)
+            warn(f"no TLS connection: {denial.reason}{detail}")
+
         is_tls = False
         try:
             context = await self._context.renewed()
@@ -92,16 +99,14 @@ class TlsPort(Port):
             is_tls = first.startswith(TLS_HANDSHAKE)
             # A peer that closes without a byte only checked whether the port is open.
             if first and not is_tls:
-                warn(
-                    f"a client without TLS on a port with TLS: it needs security.protocol={self._protocol}; the first "
-                    f"bytes are {first[:8]!r}"
-                )
+                reason = f"a client without TLS on a port with TLS: it needs security.protocol={self._protocol}"
+                on_denial(ConnectionDenial(TlsCause.OTHER_TLS, reason), f"; the first bytes are {first[:8]!r}")
                 await send_alert(client, _NOT_TLS_ALERT)
         except TimeoutError:
-            warn(f"no TLS connection: no handshake within {HANDSHAKE_S:g} s")
+            on_denial(HANDSHAKE_TIMED_OUT)
         except OSError:
             pass
         finally:
             if not is_tls:
                 client.close()
-        return is_tls and await accept_tls(client, connect, context, warn)
+        return is_tls and await accept_tls(client, connect, context, on_denial)

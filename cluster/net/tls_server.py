@@ -14,6 +14,7 @@ from typing import Any, Final
 from cluster.config.tls import ClientAuth, TlsSettings
 from cluster.net.identity import NodeCertificates
 from cluster.net.key_stores import read_key_pair, trust
+from cluster.security.connection_denials import ConnectionDenial, TlsCause
 from cluster.security.distinguished_names import distinguished_name
 from cluster.security.principal_rules import PrincipalRules
 from cluster.security.principals import user
@@ -28,15 +29,23 @@ _READ_SIZE: Final = 64 * 1024
 
 _VERSIONS: Final = {"TLSv1.2": ssl.TLSVersion.TLSv1_2, "TLSv1.3": ssl.TLSVersion.TLSv1_3}
 _NOT_TRUSTED: Final = "it does not trust the certificate of this node, or the host name does not match"
-#: Readable explanations of OpenSSL's error reasons.
-_REASONS: Final = {
-    "PEER_DID_NOT_RETURN_A_CERTIFICATE": "it presented no certificate, but ssl.client.auth=required",
-    "UNSUPPORTED_PROTOCOL": "it supports none of the TLS versions in ssl.enabled.protocols",
-    "NO_SHARED_CIPHER": "it has no cipher that fits the certificate of this node",
-    "TLSV1_ALERT_UNKNOWN_CA": _NOT_TRUSTED,
-    "SSLV3_ALERT_BAD_CERTIFICATE": _NOT_TRUSTED,
-    "SSLV3_ALERT_CERTIFICATE_UNKNOWN": _NOT_TRUSTED,
-    "SSLV3_ALERT_CERTIFICATE_EXPIRED": "it says that the certificate of this node has expired",
+_UNTRUSTED_NODE: Final = ConnectionDenial(TlsCause.UNTRUSTED_NODE, _NOT_TRUSTED)
+HANDSHAKE_TIMED_OUT: Final = ConnectionDenial(TlsCause.OTHER_TLS, f"no handshake within {HANDSHAKE_S:g} s")
+#: By OpenSSL's error reason.
+_DENIALS: Final = {
+    "PEER_DID_NOT_RETURN_A_CERTIFICATE": ConnectionDenial(
+        TlsCause.UNTRUSTED_CLIENT, "it presented no certificate, but ssl.client.auth=required"
+    ),
+    "UNSUPPORTED_PROTOCOL": ConnectionDenial(
+        TlsCause.OTHER_TLS, "it supports none of the TLS versions in ssl.enabled.protocols"
+    ),
+    "NO_SHARED_CIPHER": ConnectionDenial(TlsCause.OTHER_TLS, "it has no cipher that fits the certificate of this node"),
+    "TLSV1_ALERT_UNKNOWN_CA": _UNTRUSTED_NODE,
+    "SSLV3_ALERT_BAD_CERTIFICATE": _UNTRUSTED_NODE,
+    "SSLV3_ALERT_CERTIFICATE_UNKNOWN": _UNTRUSTED_NODE,
+    "SSLV3_ALERT_CERTIFICATE_EXPIRED": ConnectionDenial(
+        TlsCause.OTHER_TLS, "it says that the certificate of this node has expired"
+    ),
 }
 
 
@@ -87,7 +96,7 @@ async def accept_tls(
     client: socket.socket,
     connect: Callable[[], asyncio.BaseProtocol],
     context: ssl.SSLContext,
-    warn: Callable[[str], None],
+    on_denial: Callable[[ConnectionDenial], None],
 ) -> bool:
     """Do the TLS handshake and pass the socket to `connect`'s protocol. On failure, close it and return False."""
     try:
@@ -99,11 +108,11 @@ async def accept_tls(
                 )
                 return True
             except OSError as error:
-                warn(f"no TLS connection: {_explain(error)}")
+                on_denial(denial_of(error))
                 if alert := vars(error).get("unsent"):
                     await send_alert(spare, alert)
     except OSError as error:
-        warn(f"no TLS connection: {error.strerror}")
+        on_denial(ConnectionDenial(TlsCause.OTHER_TLS, str(error.strerror)))
         client.close()
     return False
 
@@ -134,12 +143,16 @@ def certificate_principal(certificate: bytes, rules: PrincipalRules) -> str | No
     return None if name is None else user(name)
 
 
-def _explain(error: OSError) -> str:
-    """Return a readable reason for a failed handshake."""
+def denial_of(error: OSError) -> ConnectionDenial:
+    """Return the cause of a failed handshake."""
     if isinstance(error, TimeoutError) or "is taking longer" in str(error):
-        return f"no handshake within {HANDSHAKE_S:g} s"
+        return HANDSHAKE_TIMED_OUT
     if isinstance(error, ssl.SSLCertVerificationError):
-        return f"its certificate is not trusted: {error.verify_message}"
+        return ConnectionDenial(TlsCause.UNTRUSTED_CLIENT, f"its certificate is not trusted: {error.verify_message}")
     if isinstance(error, ssl.SSLError) and error.reason:
-        return _REASONS.get(error.reason, error.reason.replace("_", " ").lower())
-    return f"it disconnected during the handshake, perhaps because {_NOT_TRUSTED}"
+        return _DENIALS.get(error.reason) or ConnectionDenial(
+            TlsCause.OTHER_TLS, error.reason.replace("_", " ").lower()
+        )
+    return ConnectionDenial(
+        TlsCause.DISCONNECTED, f"it disconnected during the handshake, perhaps because {_NOT_TRUSTED}"
+    )

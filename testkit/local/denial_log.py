@@ -9,41 +9,24 @@ import hashlib
 import json
 import logging
 import os
-import re
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final
 
+from cluster.diagnostics.denials import LOGGER
 from cluster.security.acls import Access, AclOperation, AclResourceType
+from cluster.security.connection_denials import AuthenticationCause, ConnectionDenial, TlsCause
 from testkit.local.cluster import LocalNode
 
 if TYPE_CHECKING:
     from cluster.seams import Net
     from node.runtime.role_process import NamedNetWrapper
 
-AUTHENTICATION: Final = "authentication"
-TLS: Final = "tls"
-
 #: No directory of the user may have this name, because `up --dir` accepts a directory with other files.
 _DIRECTORY: Final = ".blumfeld-denials"
 _FILES_MAX: Final = 1000
-_PACKAGE_PREFIX: Final = __name__.removesuffix("testkit.local.denial_log")
-#: These loggers repeat every event at the level DEBUG, without their rate limits.
-_LOGGERS: Final = ("broker.refusals", "broker.network.listener")
-#: Each pattern captures the reason from a listener's warning. The client's port differs in every attempt.
-_WARNINGS: Final = (
-    (AUTHENTICATION, re.compile(r"client \S+ on \S+: login failed: (.*)")),
-    (AUTHENTICATION, re.compile(r"client \S+ on \S+: connection closed: \w+ is rejected because (the .*)")),
-    (TLS, re.compile(r"client \S+ on \S+: no TLS connection: (.*)")),
-    (TLS, re.compile(r"client \S+ on \S+: (a client without TLS[^;]*)")),
-)
-
-
-class FailedConnection(NamedTuple):
-    #: AUTHENTICATION or TLS.
-    kind: str
-    reason: str
+_CAUSES: Final = {str(each): each for each in (*AuthenticationCause, *TlsCause)}
 
 
 def enable(directory: Path) -> None:
@@ -51,7 +34,7 @@ def enable(directory: Path) -> None:
     (directory / _DIRECTORY).mkdir(mode=0o700)
 
 
-def read(directory: Path) -> list[Access | FailedConnection]:
+def read(directory: Path) -> list[Access | ConnectionDenial]:
     """Return the denials in the order in which they first occurred."""
     return list(_read_files(directory).values())
 
@@ -67,7 +50,7 @@ def ignoring_handshakes(directory: Path) -> Iterator[None]:
     before = _read_files(directory)
     yield
     for file, denial in _read_files(directory).items():
-        if file not in before and isinstance(denial, FailedConnection) and denial.kind == TLS:
+        if file not in before and isinstance(denial, ConnectionDenial) and isinstance(denial.cause, TlsCause):
             file.unlink(missing_ok=True)
 
 
@@ -88,25 +71,21 @@ def net_wrapper(node: LocalNode) -> "NamedNetWrapper":
 def _record_and_wrap(node_id: int, port: int, directory: str, net: "Net") -> "Net":
     from testkit.local.network_faults import partitionable
 
-    for handler in logging.root.handlers:
-        handler.setLevel(logging.INFO)
-    for name in _LOGGERS:
-        logger = logging.getLogger(_PACKAGE_PREFIX + name)
-        logger.setLevel(logging.DEBUG)
-        logger.addHandler(Recorder(Path(directory).parent))
+    LOGGER.setLevel(logging.DEBUG)
+    LOGGER.propagate = False
+    LOGGER.addHandler(Recorder(Path(directory).parent))
     return partitionable(LocalNode(node_id, port, Path(directory)))(net)
 
 
 class Recorder(logging.Handler):
-    """Writes the denials among a broker's log records to the cluster's `directory`."""
+    """Writes the denials that a node publishes to the cluster's `directory`."""
 
     def __init__(self, directory: Path) -> None:
         super().__init__()
         self._directory = directory / _DIRECTORY
 
     def emit(self, record: logging.LogRecord) -> None:
-        if record.levelno != logging.DEBUG or (denial := _denial_in(record)) is None:
-            return
+        denial: Access | ConnectionDenial = vars(record)["denial"]
         file = self._directory / f"{hashlib.sha256(json.dumps(denial).encode()).hexdigest()}.json"
         # A broker must keep running if the disk is full.
         with suppress(OSError):
@@ -116,23 +95,16 @@ class Recorder(logging.Handler):
                 temporary.replace(file)
 
 
-def _denial_in(record: logging.LogRecord) -> Access | FailedConnection | None:
-    if isinstance(access := getattr(record, "access", None), Access):
-        return access
-    matches = ((kind, pattern.match(record.getMessage())) for kind, pattern in _WARNINGS)
-    return next((FailedConnection(kind, match[1]) for kind, match in matches if match), None)
-
-
-def _read_files(directory: Path) -> dict[Path, Access | FailedConnection]:
+def _read_files(directory: Path) -> dict[Path, Access | ConnectionDenial]:
     contents = {}
     for file in (directory / _DIRECTORY).glob("*.json"):
         with suppress(FileNotFoundError):
             contents[file] = json.loads(file.read_bytes())
-    denials: dict[Path, Access | FailedConnection] = {}
+    denials: dict[Path, Access | ConnectionDenial] = {}
     for file in sorted(contents, key=lambda file: contents[file][0]):
         match contents[file][1:]:
             case [principal, host, operation, kind, name]:
                 denials[file] = Access(principal, host, AclOperation(operation), AclResourceType(kind), name)
-            case [kind, reason]:
-                denials[file] = FailedConnection(kind, reason)
+            case [cause, reason, user]:
+                denials[file] = ConnectionDenial(_CAUSES[cause], reason, user)
     return denials

@@ -1,6 +1,5 @@
 """Explains what a secured test cluster has refused, with the commands that would allow it."""
 
-import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -11,7 +10,7 @@ from client.admin.admin import Admin
 from cluster.diagnostics.printable import one_line
 from cluster.errors import KafkaError
 from cluster.security.acls import WILDCARD, Access, AccessReason, Acl, AclOperation, AclResourceType, PatternType
-from testkit.local.denial_log import TLS, FailedConnection
+from cluster.security.connection_denials import AuthenticationCause, ConnectionDenial, TlsCause
 from tools.mirror.schema_ids import SCHEMAS_TOPIC
 from tools.reports import access as reports
 from tools.security.acl_rules import operation_name
@@ -19,15 +18,13 @@ from tools.target import Target
 
 _TOPIC: Final = AclResourceType.TOPIC
 _WRITES_MAX: Final = 20
-_KNOWN_USER: Final = re.compile(r"wrong password for user '(.*)'")
-#: A reason gets the fix of the first text that it contains. The other reasons name their own fix.
+#: The reasons of the other causes name their own fix.
 _FIXES: Final = {
-    "wrong password": "give the client its user's password",
-    "no such user": "create the user, or correct the client's user name",
-    "it disconnected": "this is harmless if the client was closed; otherwise give it the cluster's CA file",
-    "does not trust": "give the client the cluster's CA file",
-    "presented no certificate": "give the client the certificate of a user with mutual TLS",
-    "certificate is not trusted": "give the client the certificate of a user with mutual TLS",
+    AuthenticationCause.WRONG_PASSWORD: "give the client its user's password",
+    AuthenticationCause.UNKNOWN_USER: "create the user, or correct the client's user name",
+    TlsCause.DISCONNECTED: "this is harmless if the client was closed; otherwise give it the cluster's CA file",
+    TlsCause.UNTRUSTED_NODE: "give the client the cluster's CA file",
+    TlsCause.UNTRUSTED_CLIENT: "give the client the certificate of a user with mutual TLS",
 }
 
 
@@ -56,7 +53,7 @@ class Denial:
         return f"Denial({self._lines[0]!r})"
 
 
-async def explain(recorded: Sequence[Access | FailedConnection], target: Target | None) -> list[Denial]:
+async def explain(recorded: Sequence[Access | ConnectionDenial], target: Target | None) -> list[Denial]:
     """Ask the cluster at `target`, if a node runs, which entries decide the denied accesses."""
     accesses = [each for each in recorded if isinstance(each, Access)]
     checks: list[AccessCheck] = []
@@ -71,7 +68,7 @@ async def explain(recorded: Sequence[Access | FailedConnection], target: Target 
 
 
 def denials_of(
-    recorded: Sequence[Access | FailedConnection], checks: Mapping[Access, AccessCheck], acls: Sequence[Acl] = ()
+    recorded: Sequence[Access | ConnectionDenial], checks: Mapping[Access, AccessCheck], acls: Sequence[Acl] = ()
 ) -> list[Denial]:
     writes = _possible_writes([each for each in recorded if isinstance(each, Access)], acls)
     return [
@@ -81,7 +78,7 @@ def denials_of(
     ]
 
 
-def _is_of_the_registry(denial: Access | FailedConnection) -> bool:
+def _is_of_the_registry(denial: Access | ConnectionDenial) -> bool:
     """The schema registry causes this denial whenever it checks the permissions of a user."""
     return denial[2:] == (AclOperation.DESCRIBE, _TOPIC, SCHEMAS_TOPIC)
 
@@ -133,13 +130,13 @@ def _of_access(access: Access, checks: Mapping[Access, AccessCheck], writes: Seq
     )
 
 
-def _of_connection(failure: FailedConnection) -> Denial:
-    known = _KNOWN_USER.fullmatch(failure.reason)
-    fix = next((f" -> {fix}" for text, fix in _FIXES.items() if text in failure.reason), "")
-    subject = "a client's TLS handshake" if failure.kind == TLS else "a client's authentication"
+def _of_connection(failure: ConnectionDenial) -> Denial:
+    is_tls = isinstance(failure.cause, TlsCause)
+    fix = f" -> {_FIXES[failure.cause]}" if failure.cause in _FIXES else ""
+    subject = "a client's TLS handshake" if is_tls else "a client's authentication"
     return Denial(
-        kind=failure.kind,
+        kind="tls" if is_tls else "authentication",
         reason=failure.reason,
-        user=known[1] if known else None,
+        user=failure.user,
         _lines=(f"{subject} failed: {failure.reason}{fix}",),
     )

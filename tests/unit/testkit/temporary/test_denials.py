@@ -8,9 +8,8 @@ from broker.security.authorizer import AccessRules, Authorizer
 from cli.acl import run as acl_commands
 from cli.acl.command import add
 from client.admin.access_checks import AccessCheck
-from cluster.net.tls_server import _explain
+from cluster.net.tls_server import denial_of
 from cluster.security.acls import CLUSTER_NAME, OPERATIONS, Access, AccessReason, AclOperation, AclResourceType
-from testkit.local.denial_log import TLS, FailedConnection
 from testkit.temporary.denials import denials_of
 from tools.security.acl_rules import new_entries
 
@@ -54,7 +53,7 @@ def test_the_first_command_of_a_producers_denials_allows_it_to_write():
 
 
 def test_a_client_that_disconnects_during_its_handshake_is_not_said_to_lack_the_ca_file():
-    [denial] = denials_of([FailedConnection(TLS, _explain(ConnectionResetError()))], {})
+    [denial] = denials_of([denial_of(ConnectionResetError())], {})
     assert "harmless if the client was closed" in str(denial)
 
 
