@@ -75,10 +75,7 @@ _LONG_STORIES = _in(
     tools/test_search_and_replay.py::test_a_search_that_ends_at_an_empty_poll_is_found
     controller/test_quorum_storms.py::test_storms_make_voters_of_the_unmodified_library_apply_different_commands""",
 )
-_OLDER_UPGRADES = tuple(
-    f"tests/e2e/releases/test_upgrade.py::test_old_and_new_nodes_replicate_and_nothing_is_lost[{case}]"
-    for case in ("certificates", "static-voters")
-)
+_OLDER_UPGRADES = ("tests/e2e/releases/test_older_releases.py",)
 #: The rows of the guarantees, every stored format, and the code that no simulation runs: sockets, TLS, threads, HTTP.
 _MAIN_E2E = _in(
     "e2e",

@@ -6,7 +6,17 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[1]
-LAST_RELEASE = "9f5c78b3"
+#: The release that wrote each directory `tests/e2e/releases/formatN`.
+FORMATS = dict(
+    enumerate(
+        (
+            *("66422b8", "a4c0d31", "e3d6442", "9b8756b", "8479bed", "7c1be59"),
+            *("7130bec7", "f6b735bd", "73d47057", "f2b0ca7b", "a23feafb", "9f5c78b3"),
+        ),
+        start=1,
+    )
+)
+LAST_RELEASE = FORMATS[max(FORMATS)]
 OLD_CODE_MARK = "an earlier release runs"
 
 

@@ -21,8 +21,6 @@ FILES = """
 """
 #: The manual of a release cannot list the metrics that were added later.
 METRICS_TEST = "tests/e2e/test_monitoring.py::test_every_metric_is_in_the_manual"
-#: An example of 0.10.0 that lost records on 0.11.0, whose own tests therefore have another version of it.
-SERVICE_OF_0_10 = "e2e/test_client_applications.py::test_a_program_that_gets_a_signal_has_copied_all_that_it_commits"
 
 
 def checkout_of(release, directory):
@@ -54,7 +52,3 @@ def checkout(tmp_path_factory):
 @pytest.mark.parametrize("file", FILES.split())
 def test_the_tests_of_the_last_release_pass(checkout, tmp_path_factory, file):
     run_tests(checkout, tmp_path_factory.mktemp("run"), f"tests/{file}.py", "--deselect", METRICS_TEST)
-
-
-def test_the_fastapi_service_of_0_10_loses_no_record(tmp_path):
-    run_tests(checkout_of("73d47057", tmp_path / "checkout"), tmp_path / "run", f"tests/{SERVICE_OF_0_10}", "-kservice")

@@ -1,4 +1,4 @@
-"""Data of release f2b0ca7b stays fully readable, and that release reads what this one adds.
+"""Data of release f2b0ca7b stays fully readable.
 
 `format10` is a local cluster of that release. A group of each protocol and a queue have read five of the nine records
 of `events`. It also has a transaction in `payments`, and a Protobuf record in `orders`, whose schema has a map before a
@@ -9,7 +9,6 @@ import json
 
 from tests.e2e.harness import check_logs
 from tests.e2e.releases.stored import append, check_readers_get, numbered, read, run_command, stored_cluster
-from tests.releases import OLD_CODE_MARK, extract
 
 SCHEMA = """syntax = "proto3";
 message Order {
@@ -20,7 +19,7 @@ message Order {
 """
 
 
-def test_everything_is_there_after_the_upgrade_and_after_going_back(tmp_path, monkeypatch):
+def test_everything_is_there_after_the_upgrade(tmp_path):
     def check_orders():
         order = run_command(cluster, "consume", "orders", "--from", "beginning", "-e", "--decode", "--timeout=60s")
         assert json.loads(order)["item"] == {"name": "tea"}
@@ -34,12 +33,7 @@ def test_everything_is_there_after_the_upgrade_and_after_going_back(tmp_path, mo
         assert "orders-value#indexes" not in "".join(read(cluster, "_schemas"))
         check_readers_get(cluster, "5", "6", "7", "8")
         assert append(cluster, "events", "9") == 9
-
-        run_command(cluster, "down")
-        monkeypatch.setenv("PYTHONPATH", str(extract("f2b0ca7b", tmp_path / "release")))
-        assert OLD_CODE_MARK in run_command(cluster, "up", "--detach")
         assert read(cluster, "events") == numbered(0, 10)
-        check_orders()
         check_readers_get(cluster, "9")
         run_command(cluster, "cluster", "status")
     check_logs(tmp_path)

@@ -1,4 +1,4 @@
-"""Data of release a23feafb stays fully readable, and that release reads what this one adds.
+"""Data of release a23feafb stays fully readable.
 
 `format11` is a local cluster of that release. A group of each protocol and a queue have read five of the nine records
 of `events`, and the group `out-of-order` has acknowledged the offsets 7, 1, 0, 4 and 2. It also has a transaction in
@@ -10,10 +10,9 @@ import json
 
 from tests.e2e.harness import check_logs
 from tests.e2e.releases.stored import append, check_readers_get, numbered, read, run_command, stored_cluster
-from tests.releases import OLD_CODE_MARK, extract
 
 
-def test_everything_is_there_after_the_upgrade_and_after_going_back(tmp_path, monkeypatch):
+def test_everything_is_there_after_the_upgrade(tmp_path):
     def check_boxes():
         boxes = run_command(cluster, "consume", "boxes", "--until", "end", "--decode", "--timeout=60s")
         assert [json.loads(line) for line in boxes.splitlines()] == 2 * [{"lid": "red"}]
@@ -27,12 +26,7 @@ def test_everything_is_there_after_the_upgrade_and_after_going_back(tmp_path, mo
         check_readers_get(cluster, "5", "6", "7", "8")
         assert read_out_of_order(6) == ["3", "4", "5", "6", "7", "8"]
         assert append(cluster, "events", "9") == 9
-
-        run_command(cluster, "down")
-        monkeypatch.setenv("PYTHONPATH", str(extract("a23feafb", tmp_path / "release")))
-        assert OLD_CODE_MARK in run_command(cluster, "up", "--detach")
         assert read(cluster, "events") == numbered(0, 10)
-        check_boxes()
         check_readers_get(cluster, "9")
         assert read_out_of_order(1) == ["9"]
         run_command(cluster, "cluster", "status")

@@ -6,7 +6,6 @@ Never regenerate it: add another directory for another format.
 
 from tests.e2e.harness import blumfeld
 from tests.e2e.releases.stored import append, numbered, read, run_command, stored_cluster
-from tests.releases import extract
 
 
 def test_the_records_are_there_and_the_deletion_can_be_undone(tmp_path):
@@ -15,15 +14,3 @@ def test_the_records_are_there_and_the_deletion_can_be_undone(tmp_path):
         assert "offsets are unknown" in blumfeld("salvage", "undo", "deleted", "-b", cluster.bootstrap).stdout
         assert (read(cluster, "events"), read(cluster, "deleted-restored")) == (numbered(0, 10), numbered(0, 9))
         run_command(cluster, "cluster", "status")
-
-
-def test_that_release_refuses_what_this_one_has_written_and_harms_nothing(tmp_path, monkeypatch):
-    with stored_cluster("format8", tmp_path) as cluster:
-        assert append(cluster, "events", "9") == 9
-        run_command(cluster, "node", "stop", "1")
-        with monkeypatch.context() as patched:
-            patched.setenv("PYTHONPATH", str(extract("f6b735bd", tmp_path / "release")))
-            assert blumfeld("node", "start", "1", "--dir", str(cluster.local.directory), check=False).returncode
-        assert "follows the rules of a release after 0.9.0" in cluster.node(1).log_file.read_text()
-        cluster.start(1)
-        assert read(cluster, "events") == numbered(0, 10)

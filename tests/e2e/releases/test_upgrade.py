@@ -1,35 +1,19 @@
-"""A cluster of an earlier release is upgraded node by node under load, with its configuration unchanged.
-
-A cluster of the last release also goes back.
-"""
+"""A cluster of the last release is upgraded node by node under load, with unchanged files, and goes back."""
 
 import os
 import re
-import subprocess
-import sys
-import time
 from pathlib import Path
 
 import pytest
 
-from blumfeld.sync import Admin, Producer
-from broker.peer_state.polling import INTERVAL_MS
-from cluster.metadata.releases import CURRENT, V0_9, V0_10
+from blumfeld.sync import Admin
 from testkit.local.cluster import secure
 from tests.e2e.harness import Load, blumfeld, wait_for, write_in_a_transaction
-from tests.e2e.releases import replay
-from tests.e2e.releases.journals import journal_of_configs, random_journal
 from tests.e2e.replication.served_nodes import served_nodes
 from tests.e2e.security.secured import lay_out
 from tests.e2e.shell import run
 from tests.releases import LAST_RELEASE, OLD_CODE_MARK, extract
 
-#: The last release with earlier rules of the controllers, and whose brokers do not exchange their settings.
-FORMAT_6_RELEASE = "7c1be59"
-#: The release that introduced data format 3.
-FORMAT_3_RELEASE = "e3d6442"
-#: The last release in which the voters cannot change.
-STATIC_VOTERS_RELEASE = "a4c0d31"
 (UPGRADE_NODE,) = re.findall(
     r"```sh\n(.*?)```", (Path(__file__).parents[3] / "docs/upgrading.md").read_text(), re.DOTALL
 )
@@ -41,14 +25,8 @@ NO_BROKER_CREDENTIALS = {
 }
 
 
-@pytest.mark.parametrize(
-    ("release", "has_certificates"),
-    [(LAST_RELEASE, False), (FORMAT_3_RELEASE, True), (STATIC_VOTERS_RELEASE, False)],
-    ids=["logins-for-clients-only", "certificates", "static-voters"],
-)
-def test_old_and_new_nodes_replicate_and_nothing_is_lost(
-    tmp_path_factory, tmp_path, monkeypatch, release, has_certificates
-):
+@pytest.mark.parametrize("has_certificates", [False, True], ids=["logins-for-clients-only", "certificates"])
+def test_old_and_new_nodes_replicate_and_nothing_is_lost(tmp_path_factory, tmp_path, monkeypatch, has_certificates):
     def check_service(node_id):
         for topic in ("orders", "copies"):
             cluster.wait_full_isr(topic)
@@ -61,7 +39,7 @@ def test_old_and_new_nodes_replicate_and_nothing_is_lost(
         before = len(load.times)
         wait_for(lambda: len(load.times) > before + 30 or None, "writes to every partition")
 
-    sources = extract(release, tmp_path_factory.mktemp("release"))
+    sources = extract(LAST_RELEASE, tmp_path_factory.mktemp("release"))
     cluster = lay_out(tmp_path, {"PLAINTEXT": "PLAINTEXT", "USERS": "SASL_PLAINTEXT"}, NO_BROKER_CREDENTIALS)
     if has_certificates:
         secure(cluster.local)
@@ -76,13 +54,10 @@ def test_old_and_new_nodes_replicate_and_nothing_is_lost(
             for node_id in (1, 2, 3):
                 run(tmp_path, "sh", "-ec", UPGRADE_NODE.replace("--dir lab", "--dir ."), ID=str(node_id))
                 check_service(node_id)
-                enabled = blumfeld("feature", "update", "kraft.version", "1", "--dir", str(tmp_path), check=False)
-                all_can_change_voters = node_id == 3 or release != STATIC_VOTERS_RELEASE
-                assert (enabled.returncode == 0) == all_can_change_voters, enabled.stderr
             assert "2 voters" in blumfeld("quorum", "remove", "1", "--dir", str(tmp_path)).stdout
             assert "3 voters" in blumfeld("quorum", "add", "1", "--dir", str(tmp_path)).stdout
             assert cluster.logs().count(OLD_CODE_MARK) == 3, "the restarted nodes run this checkout"
-            for node_id in (1, 2, 3) if release == LAST_RELEASE else ():
+            for node_id in (1, 2, 3):
                 blumfeld("node", "stop", str(node_id), "--dir", str(tmp_path))
                 with monkeypatch.context() as patched:
                     patched.setenv("PYTHONPATH", str(sources))
@@ -98,7 +73,7 @@ def test_old_and_new_nodes_replicate_and_nothing_is_lost(
 def test_controllers_can_be_upgraded_after_the_brokers(tmp_path_factory, tmp_path):
     """Nodes 1 and 2 have both roles, node 3 is a controller, and node 4 a broker. Node 3 is upgraded last."""
     roles = {1: "broker,controller", 2: "broker,controller", 4: "broker", 3: "controller"}
-    earlier = os.environ | {"PYTHONPATH": str(extract(FORMAT_6_RELEASE, tmp_path_factory.mktemp("release")))}
+    earlier = os.environ | {"PYTHONPATH": str(extract(LAST_RELEASE, tmp_path_factory.mktemp("release")))}
     with served_nodes(tmp_path) as nodes:
         settings = (nodes.voters(1, 2, 3), "min.insync.replicas=2", "default.replication.factor=3")
         bootstrap = ",".join(map(nodes.client_address, (1, 2, 4)))
@@ -122,49 +97,8 @@ def test_controllers_can_be_upgraded_after_the_brokers(tmp_path_factory, tmp_pat
             # This makes an upgraded controller the active one.
             restart(3, earlier)
             blumfeld("topic", "create", "meanwhile", "-b", bootstrap)
-            assert f"until controller 3 runs {CURRENT.name}" in logs()
-            assert "all controllers know" not in logs()
             restart(3)
             blumfeld("topic", "create", "afterwards", "-b", bootstrap)
-            assert f"all controllers know the rules of {CURRENT.name}" in logs()
             restart(1)
         load.check()
         assert "differently" not in logs()
-
-
-def test_a_wrong_file_of_the_first_upgraded_broker_deletes_nothing(tmp_path_factory, tmp_path):
-    earlier = os.environ | {"PYTHONPATH": str(extract(FORMAT_6_RELEASE, tmp_path_factory.mktemp("release")))}
-    with served_nodes(tmp_path) as nodes:
-        settings = (nodes.voters(1, 2, 3), "log.retention.check.interval.ms=200")
-        cluster = ("-b", nodes.client_address(1))
-        nodes.start(1, "broker,controller", *settings, "log.retention.ms=1")
-        for node_id in (2, 3):
-            nodes.start(node_id, "broker,controller", *settings, environment=earlier)
-        creation = ("topic", "create", "orders", "-p", "3", "-r", "3", *cluster)
-        wait_for(lambda: blumfeld(*creation, check=False).returncode == 0 or None, "three brokers", 60)
-        with Producer(bootstrap_servers=cluster[1]) as producer:
-            for partition in range(3):
-                producer.send("orders", b"order", partition=partition)
-        # Broker 1 leads one partition, and reads the other brokers' clocks in this time.
-        time.sleep(2 * INTERVAL_MS / 1000)
-        assert blumfeld("consume", "orders", "--from", "beginning", "-e", *cluster).stdout.count("order") == 3
-
-
-@pytest.mark.parametrize(("release", "rules"), [("f6b735bd", V0_9.rules), (LAST_RELEASE, V0_10.rules)])
-def test_the_last_release_and_this_one_make_the_same_records_of_one_journal(tmp_path, release, rules):
-    """The journals have the rules of the earlier release, as long as one of its controllers remains."""
-    journals = [journal_of_configs(rules), *(random_journal(seed, rules) for seed in range(20))]
-    file = tmp_path / "journals"
-    file.write_text("".join(" ".join(command.hex() for command in journal) + "\n" for journal in journals))
-    earlier = subprocess.run(
-        [sys.executable, "-P", replay.__file__, file],
-        env=os.environ | {"PYTHONPATH": str(extract(release, tmp_path / "release"))},
-        capture_output=True,
-        text=True,
-        check=True,
-    )
-    source, *decisions = earlier.stdout.splitlines()
-    assert source.startswith(str(tmp_path))
-    assert sum(map(bool, decisions)) > 1000
-    for theirs, ours in zip(decisions, replay.replay(file), strict=True):
-        assert ours == theirs
