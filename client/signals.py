@@ -1,4 +1,4 @@
-"""Signal handlers that ask a worker to stop."""
+"""Signal handlers that ask a worker to stop, and the question whether the user has pressed Ctrl-C."""
 
 import asyncio
 import os
@@ -7,9 +7,19 @@ import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from types import FrameType
-from typing import Any
+from typing import Any, Final
 
 from client.arguments import wrong_type
+
+#: The signals that have stopped a client, each with the id of the process.
+_received: Final[set[tuple[int, int]]] = set()
+
+
+def is_interrupt(error: BaseException | None) -> bool:
+    """Whether Ctrl-C has caused `error`. Under `asyncio.run`, it arrives as a cancellation."""
+    if error is not None and any(isinstance(each, KeyboardInterrupt) for each in (error, error.__context__)):
+        return True
+    return getattr(_asyncio_runner(signal.getsignal(signal.SIGINT)), "_interrupt_count", 0) > 0
 
 
 class StopSignals:
@@ -22,11 +32,15 @@ class StopSignals:
     @classmethod
     @contextmanager
     def unless_handled(cls, stop: Callable[[], None], *, is_enabled: bool) -> Iterator[None]:
-        """Call `stop` at SIGTERM and SIGINT during the block, unless the program or its server handles them."""
+        """Call `stop` at SIGTERM and SIGINT during the block, unless the program or its server handles them.
+
+        A signal does so only once in a process, so that it can end a program that starts the block again and again.
+        """
         signals = cls(stop)
         try:
             if is_enabled and threading.current_thread() is threading.main_thread():
-                signals.install([each for each in (signal.SIGTERM, signal.SIGINT) if _is_unhandled(each)])
+                unused = [each for each in (signal.SIGTERM, signal.SIGINT) if (os.getpid(), each) not in _received]
+                signals.install(list(filter(_is_unhandled, unused)))
             yield
         finally:
             signals.restore()
@@ -71,6 +85,7 @@ class _Handler:
         if self.uninstall() and not own:
             signal.raise_signal(self._number)
         for client in own:
+            _received.add((os.getpid(), self._number))
             client.restore()
             client.stop()
 
@@ -78,8 +93,13 @@ class _Handler:
 def _is_unhandled(number: int) -> bool:
     """Whether a signal has its default effect, which for Ctrl-C under `asyncio.run` is to cancel the main task."""
     handler = signal.getsignal(number)
-    is_asyncio = isinstance(getattr(getattr(handler, "func", None), "__self__", None), asyncio.Runner)
+    is_asyncio = _asyncio_runner(handler) is not None
     return is_asyncio or isinstance(handler, _Handler) or handler in (signal.SIG_DFL, signal.default_int_handler)
+
+
+def _asyncio_runner(handler: object) -> asyncio.Runner | None:
+    owner = getattr(getattr(handler, "func", None), "__self__", None)
+    return owner if isinstance(owner, asyncio.Runner) else None
 
 
 def _check_signal(number: object) -> None:

@@ -282,7 +282,7 @@ class Intake:
 
     def _expire(self, waiting: _Waiting) -> None:
         reason = f"no buffer space for a record of {waiting.send[1]} bytes within {self._config.max_block_ms} ms"
-        advice = "send more slowly, raise buffer.memory, or check why the brokers do not keep up"
+        advice = "send more slowly, raise buffer.memory, or check why the brokers or the callbacks do not keep up"
         self._refuse(waiting, timed_out("buffer.memory", reason, advice))
 
     def _refuse(self, waiting: _Waiting, error: Exception) -> None:

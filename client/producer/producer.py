@@ -7,8 +7,9 @@ Source: KIP-98 (idempotence, transactions).
 """
 
 import asyncio
+import sys
 from collections.abc import AsyncIterator, Mapping, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from types import TracebackType
 from typing import Any, Final, Generic, Self
 
@@ -20,6 +21,7 @@ from client.network.client import Cluster
 from client.network.metadata import TopicMetadata
 from client.network.retry import Deadline
 from client.offsets import OffsetAndMetadata, check_offsets
+from client.producer.accumulator import ChooseCompression
 from client.producer.delivery import ON_DELIVERY_BYTES
 from client.producer.delivery import Counters as Counters
 from client.producer.delivery import Delivery as Delivery
@@ -30,7 +32,7 @@ from client.producer.encoder import RecordEncoder
 from client.producer.intake import Intake, check_still_open
 from client.producer.intake import Partitioner as Partitioner
 from client.producer.open_batches import append_to_open
-from client.producer.sender import EXIT_FLUSH_MS, Sender
+from client.producer.sender import INTERRUPTED_FLUSH_MS, Sender
 from client.producer.transaction_session import TransactionSession
 from client.producer.transactions import (
     Phase,
@@ -38,22 +40,26 @@ from client.producer.transactions import (
     TransactionSettings,
 )
 from client.serializers import AnySerializer, SentKeyT, SentValueT
+from client.signals import is_interrupt
 from cluster.config.values import ConfigError
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 
 #: Minimum time that `close` allows for aborting an open transaction, which blocks read_committed consumers.
 _CLOSE_ABORT_TIMEOUT_MS: Final = 5000
+#: How long `close` lets the brokers read the last requests with acks=0.
+_CLOSE_READ_MS: Final = 5000
 
 
 class Producer(Generic[SentKeyT, SentValueT]):
     """The producer: `Producer({"bootstrap.servers": "host:9092"})` or `Producer(bootstrap_servers="host:9092")`.
 
-    Use it from one event loop, with `async with`. Leaving the block flushes, after an exception for at most five
-    seconds. Failed records are logged but not raised: await the deliveries or check `counters` afterwards. Keys and
-    values are bytes or str, unless a serializer converts them. A custom `partitioner` replaces the default one for
-    `send` calls without a partition. The constructor raises ConfigError.
+    Use it from one event loop, with `async with`. Leaving the block calls `close`, which after Ctrl-C flushes for at
+    most five seconds. Keys and values are bytes or str, unless a serializer converts them. A custom `partitioner`
+    replaces the default one for `send` calls without a partition. The constructor raises ConfigError.
     """
+
+    _choose_compression: ChooseCompression | None = None
 
     def __init__(
         self,
@@ -80,7 +86,7 @@ class Producer(Generic[SentKeyT, SentValueT]):
                     retry_backoff_ms=self._config.retry_backoff_ms,
                 )
             )
-        self._sender = Sender(self._cluster, self._config, self._transactions)
+        self._sender = Sender(self._cluster, self._config, self._transactions, self._choose_compression)
         self._intake = Intake(self._cluster, self._config, encoder, self._sender, self._transactions, partitioner)
         #: The open batches, if they can take the arguments of `send` as they are.
         self._plain_batches = self._sender.open_batches.by_topic if self._intake.skips_prepare else {}
@@ -94,7 +100,8 @@ class Producer(Generic[SentKeyT, SentValueT]):
     async def __aexit__(
         self, exc_type: type[BaseException] | None, exc: BaseException | None, traceback: TracebackType | None
     ) -> None:
-        await self.close(timeout_ms=None if exc_type is None else EXIT_FLUSH_MS)
+        await self._close(INTERRUPTED_FLUSH_MS if is_interrupt(exc) else None)
+        self._sender.failures.raise_any(exc)
 
     @property
     def trouble(self) -> KafkaError | None:
@@ -179,22 +186,45 @@ class Producer(Generic[SentKeyT, SentValueT]):
         )
 
     async def flush(self, *, timeout_ms: int | None = None) -> None:
-        """Wait until all records sent so far are acknowledged or have failed. Only the deliveries report failures.
+        """Wait until all records sent so far are acknowledged or have failed, and their callbacks have run.
 
         That includes sends that still wait for metadata or room. Raises ClientError(REQUEST_TIMED_OUT) after
         `timeout_ms`. Without it, max.block.ms and delivery.timeout.ms limit the wait.
+
+        Raises ClientError, once, if records have failed whose results the program has not read, and which have no
+        callback. While the program handles another exception, it raises that one again, with a note. In a transaction,
+        `commit` raises instead.
         """
+        await self._flush_within(timeout_ms)
+        self._sender.failures.raise_any(sys.exception())
+
+    async def _flush_within(self, timeout_ms: int | None) -> None:
         check_timeout(timeout_ms)
         await self._flush(None if timeout_ms is None else self._cluster.deadline(timeout_ms))
 
     async def _flush(self, deadline: Deadline | None) -> None:
         await self._wait_for(self._intake.admissions(), deadline)
         await self._wait_for(self._sender.outcomes(), deadline)
+        await self._wait_for_callbacks(deadline)
 
     async def _flush_all(self, deadline: Deadline) -> None:
         """Flush also what callbacks and other tasks send meanwhile."""
+        await self._wait_for_callbacks(deadline)
         while self._intake.admissions() or self.counters.pending:
             await self._flush(deadline)
+
+    async def _wait_for_callbacks(self, deadline: Deadline | None) -> None:
+        """Wait for the callbacks that are due and run outside the loop. Raises ClientError(REQUEST_TIMED_OUT)."""
+        if (runner := self._sender.callback_runner) is None:
+            return
+        # The callbacks of a batch that has just ended are submitted in the next iteration.
+        await asyncio.sleep(0)
+        if unfinished := runner.unfinished():
+            timeout_s = None if deadline is None else deadline.remaining_ms() / 1000
+            _, late = await asyncio.wait(unfinished[-1:], timeout=timeout_s)
+            if late and deadline is not None:
+                reason = f"callbacks are still running after {deadline.timeout_ms} ms"
+                raise timed_out("flush", reason, "check that the caller holds no lock that a callback needs")
 
     async def _wait_for(self, sends: "Sequence[asyncio.Future[Any]]", deadline: Deadline | None) -> None:
         """The wait of `flush`, `commit` and `close`. Raises ClientError(REQUEST_TIMED_OUT)."""
@@ -285,11 +315,15 @@ class Producer(Generic[SentKeyT, SentValueT]):
         """
         transactions = self._require_transactions()
         deadline, number = self._deadline(timeout_ms), transactions.number
+        # The sends of the callbacks that are due belong to this transaction.
+        await self._wait_for_callbacks(deadline)
         while admissions := self._intake.admissions():
             await self._wait_for(admissions, deadline)
             check_still_open(transactions, number)
         with self._sender.without_linger():
             await self._require_session().commit(deadline)
+        with suppress(ClientError):
+            await self._wait_for_callbacks(deadline)
 
     async def abort(self, *, timeout_ms: int | None = None) -> None:
         """Abort the transaction, so that read_committed consumers never see its records.
@@ -304,6 +338,9 @@ class Producer(Generic[SentKeyT, SentValueT]):
         )
         self._sender.wake()
         await self._require_session().abort(deadline)
+        # A late callback would send its records in the next transaction.
+        with suppress(ClientError):
+            await self._wait_for_callbacks(deadline)
 
     async def _abort_ignoring_errors(self) -> None:
         try:
@@ -348,18 +385,23 @@ class Producer(Generic[SentKeyT, SentValueT]):
     async def close(self, *, timeout_ms: int | None = None) -> None:
         """Flush for up to `timeout_ms` (default: delivery.timeout.ms), and disconnect. Idempotent.
 
-        The remaining records fail, and their number is logged. An open transaction is aborted, which may take up to
-        five seconds even if `timeout_ms` is shorter.
+        The remaining records fail. Failed records are raised as by `flush`. An open transaction is aborted, which may
+        take up to five seconds even if `timeout_ms` is shorter.
         """
+        await self._close(timeout_ms)
+        self._sender.failures.raise_any(sys.exception())
+
+    async def _close(self, timeout_ms: int | None) -> None:
         if self._intake.is_closed:
             return
         deadline = self._cluster.deadline(self._config.delivery_timeout_ms if timeout_ms is None else timeout_ms)
         try:
             await self._end_transaction(timeout_ms)
-            # Without a timeout, the records' own timeouts end the wait, and give them the more exact error.
-            await self._flush(None if timeout_ms is None else deadline)
-            await self._flush_all(deadline)
-            await self._sender.wait_until_read(deadline.cap(EXIT_FLUSH_MS))
+            with self._sender.last_flush():
+                # Without a timeout, the records' own timeouts end the wait, and give them the more exact error.
+                await self._flush(None if timeout_ms is None else deadline)
+                await self._flush_all(deadline)
+            await self._sender.wait_until_read(deadline.cap(_CLOSE_READ_MS))
         except ClientError:
             # The unsent records are failed below.
             pass

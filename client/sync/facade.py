@@ -12,7 +12,8 @@ from types import TracebackType
 from typing import Any, Concatenate, Final, Generic, ParamSpec, Self, TypeVar
 
 from client.fork_mark import fork_mark
-from client.producer.sender import EXIT_FLUSH_MS
+from client.producer.sender import INTERRUPTED_FLUSH_MS, uncaught_exception
+from client.signals import is_interrupt
 from client.sync.log_relay import relay
 from client.sync.loop_thread import LoopThread
 from cluster.host.steady_clock import steady_s
@@ -116,8 +117,11 @@ class Facade(Generic[Inner_co]):
         """Close a client to which the program has no reference left."""
         self.close()
 
-    def _flush_at_exit(self, timeout_ms: int) -> None:
-        """Send what must not be lost, as the process ends without `close`. Log what is lost all the same."""
+    def _flush_at_exit(self, timeout_ms: int | None) -> None:
+        """Send what must not be lost, as the process ends without `close`. Log what is lost all the same.
+
+        `timeout_ms` is None unless Ctrl-C has ended the program.
+        """
 
     def close(self) -> None:
         raise NotImplementedError
@@ -208,9 +212,10 @@ def _other_threads() -> list[threading.Thread]:
 
 
 def _flush_all(**_signal_arguments: object) -> None:
-    end_s = steady_s() + EXIT_FLUSH_MS / 1000
+    end_s = steady_s() + INTERRUPTED_FLUSH_MS / 1000
+    is_interrupted = is_interrupt(sys.exception() or uncaught_exception())
     # A client stays open, because an exit handler that runs later may still use it.
     for facade, _ in _open.copy().values():
         if (client := facade()) is not None and client._process_id == os.getpid():
-            client._flush_at_exit(max(round((end_s - steady_s()) * 1000), 1))
+            client._flush_at_exit(max(round((end_s - steady_s()) * 1000), 1) if is_interrupted else None)
     relay().flush()

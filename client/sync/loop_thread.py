@@ -22,6 +22,8 @@ from cluster.net.failures import discard_outcome
 
 ResultT = TypeVar("ResultT")
 
+EXIT_IN_CALLBACK: Final = "a callback cannot end the program -> let it set a flag that the main thread reads"
+
 #: The functions that the waiting caller of the current task must run. None ends its wait.
 _Mailbox: TypeAlias = "queue.SimpleQueue[Callable[[], None] | None] | queue.Queue[Callable[[], None] | None]"
 _mailbox: Final[ContextVar[_Mailbox]] = ContextVar("mailbox")
@@ -44,7 +46,7 @@ def _run(loop: _Loop) -> None:
             loop.run_forever()
             break
         except (SystemExit, KeyboardInterrupt):
-            log.exception("a callback cannot end the program -> let it set a flag that the main thread reads")
+            log.exception(EXIT_IN_CALLBACK)
     relay().loop_threads.discard(threading.get_ident())
 
 
@@ -115,19 +117,25 @@ class LoopThread:
         self.loop, self._thread = _start_shared(self._process_id) if self._is_shared else _start(f"{client} client")
         self._calls: set[_Call[Any]] = set()
         self.is_stopped = False
+        #: The thread that runs a producer's callbacks, for which `flush`, `commit` and `close` wait.
+        self.callback_thread_id: int | None = None
 
     @property
     def is_current(self) -> bool:
-        """Whether the caller runs on the loop, that is, in a callback."""
+        """Whether the caller runs on the loop."""
         return self._thread.ident == threading.get_ident()
+
+    @property
+    def is_in_callback(self) -> bool:
+        return threading.get_ident() in (self._thread.ident, self.callback_thread_id)
 
     def check_may_block(self, call: str) -> None:
         """Raise RuntimeError if the caller would wait for ever."""
         if os.getpid() != self._process_id:
             raise RuntimeError(f"{call} was inherited through a fork: only the parent process can wait for it")
-        if self.is_current:
+        if self.is_in_callback:
             raise RuntimeError(
-                f"{call} cannot wait inside a callback, which runs in the thread that does the {self._client}'s work: "
+                f"{call} cannot wait inside a callback, because the {self._client} may be waiting for that callback: "
                 "pass the work to another thread, for example through a queue.Queue"
             )
 

@@ -43,7 +43,7 @@ class ShareConsumer(Facade[consumer.ShareConsumer[KeyT, ValueT]], Generic[KeyT, 
         finally:
             self._client._signals.restore()
 
-    def _flush_at_exit(self, timeout_ms: int) -> None:
+    def _flush_at_exit(self, timeout_ms: int | None) -> None:
         # Failed acknowledgements are logged where they fail.
         with suppress(KafkaError, ValueError):
             self.commit(timeout_ms=timeout_ms)

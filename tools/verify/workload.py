@@ -26,6 +26,7 @@ from client.network.client import Cluster
 from client.network.current_leaders import confirm_leaders, describe_unconfirmed
 from client.network.metadata import Leader
 from client.offsets import LATEST
+from client.producer.closing import closing_soon
 from client.producer.producer import Producer, RecordMetadata
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
@@ -223,7 +224,7 @@ class Workload:
         while self._has_work():
             try:
                 cluster = Cluster(producer_config(config))
-                async with Producer(config, cluster=cluster) as producer:
+                async with closing_soon(Producer(config, cluster=cluster)) as producer:
                     await self._warm_up(producer)
                     due_s = time.monotonic()
                     for step in itertools.count(1):

@@ -1,14 +1,16 @@
 """Tasks that share a producer.
 
 Records are stored at most once, in the order of the calls, and where their reports say. A flush covers all earlier
-sends. A transaction is stored whole or not at all, as it was reported.
+sends. `flush` or `close` raises each failure that has no callback, once. A transaction is stored whole or not at all,
+as it was reported.
 """
 
 import asyncio
-from contextlib import suppress
+import re
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 
-from client import AbortableError, FatalError, Producer
+from client import AbortableError, Delivery, FatalError, Producer
 from cluster.errors import KafkaError
 from tests.sim.applications.cancellation import Cut
 from tests.sim.applications.site import WRITING, WorkFailed
@@ -22,6 +24,8 @@ class Sent:
     has_raised: bool = False
     is_cut: bool = False
     is_invalid: bool = False
+    #: The delivery of a record whose result the program does not read.
+    unwatched: Delivery | None = None
     reports: list = field(default_factory=list)
 
 
@@ -31,6 +35,17 @@ class Writer:
         self.sent, self.scale, self.has_invalid_records = {}, scale, scale > 1 and site.chance(0.5)
         #: Each transaction's sends, and whether it was committed; None if that was not reported.
         self.transactions = []
+        #: The failed records that `flush` and `close` have raised.
+        self.raised_count = 0
+
+    @contextmanager
+    def counting_failures(self):
+        try:
+            yield
+        except KafkaError as error:
+            if not (found := re.search(r"(\d+) records? could not be sent", str(error))):
+                raise
+            self.raised_count += int(found[1])
 
     async def send(self, producer, group):
         value = b"%06d" % len(self.sent) + b"x" * self.rng.choice((0, 50, 280 * self.site.chance(0.1))) * self.scale
@@ -49,7 +64,10 @@ class Writer:
         on_delivery = self.rng.choice((report, None))
         try:
             delivery = await self.site.call(producer.send(topic, value, **place, on_delivery=on_delivery), 0.3)
-            if on_delivery is None:
+            if on_delivery is None and self.site.chance(0.3):
+                sent.unwatched = delivery
+                delivery._outcome.add_done_callback(lambda _: report(*delivery._result()))
+            elif on_delivery is None:
                 delivery.add_done_callback(report)
             sent.has_returned = True
         except Cut:
@@ -74,7 +92,8 @@ class Writer:
         await self.send_some(producer, group := [])
         if self.site.chance(0.7):
             return False
-        await self.site.call(producer.flush())
+        with self.counting_failures():
+            await self.site.call(producer.flush())
         await asyncio.sleep(0)
         assert all(each.reports or each.has_raised or each.is_cut for each in group), "a flush has left out a send"
         return all(any(each.reports) for each in group)
@@ -124,11 +143,12 @@ class Writer:
             tasks = [site.start(self.work(producer)) for _ in range(1 if self.settings["transactional_id"] else 2)]
             if site.chance(0.6):
                 await asyncio.sleep(self.rng.uniform(0, 2))
-                with suppress(Cut):
+                with suppress(Cut), self.counting_failures():
                     await site.call(producer.close(timeout_ms=self.rng.choice((None, 0, 20))))
                 self.producer = None
             assert not (await asyncio.wait(tasks, timeout=100))[1], "the producer never writes again"
-            await site.call(producer.close(), 0)
+            with self.counting_failures():
+                await site.call(producer.close(), 0)
             assert not producer.counters.pending, "records are pending after close"
             assert "task failed" not in str(producer.counters.first_error), producer.counters.first_error
 
@@ -146,6 +166,11 @@ class Writer:
             if any(sent.reports) and not self.transactions:
                 assert value in stored, "an acknowledged record is not stored"
                 assert sent.reports[0].offset in (-1, stored[value].offset), "a report has the wrong offset"
+        if not self.settings["transactional_id"]:
+            unseen = sum(each.unwatched is not None and not any(each.reports) for each in self.sent.values())
+            # A cancelled send may have queued its record, and has returned no delivery.
+            cut = sum(each.is_cut for each in self.sent.values())
+            assert unseen <= self.raised_count <= unseen + cut, "a failure is not raised, or is raised again"
         for group, outcome in self.transactions:
             found = {each.value in stored for each in group if not each.is_cut}
             assert len(found) < 2, "a part of a transaction is stored"

@@ -219,7 +219,7 @@ def test_send_times_out_if_the_buffer_stays_full() -> None:
         await producer.partitions_for("orders")
         fake.topics["orders"].logs[0].leader = -1
         fake.script(PRODUCE, *[refusal(ErrorCode.LEADER_NOT_AVAILABLE)] * 1000)
-        await producer.send("orders", b"x" * 800)
+        await producer.send("orders", b"x" * 800, on_delivery=lambda *_: None)
         with pytest.raises(
             ClientError, match=r"buffer\.memory: no buffer space for a record of 832 bytes within 20 ms"
         ):
@@ -349,7 +349,8 @@ def test_closing_without_waiting_fails_pending_records() -> None:
         fake.add_topic("orders")
         fake.script(PRODUCE, InjectedFault.SILENCE)
         delivery = await producer.send("orders", b"v")
-        await producer.close(timeout_ms=5)
+        with pytest.raises(ClientError, match="1 record could not be sent: the producer was closed"):
+            await producer.close(timeout_ms=5)
         with pytest.raises(ClientError, match="the producer was closed before the broker acknowledged"):
             await delivery
         await producer.close()

@@ -6,7 +6,7 @@ import random
 import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor, wait
-from contextlib import contextmanager
+from contextlib import closing, contextmanager, nullcontext
 
 import pytest
 
@@ -14,8 +14,8 @@ from client import ClientError, ErrorCode, Json, sync
 from client import Producer as AsyncProducer
 from client.sync.loop_thread import LoopThread
 from cluster.wire.messages.produce import PRODUCE
-from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.unit.client.fake_cluster import InjectedFault
+from tests.unit.client.producer.rig import refusal
 
 WRONG = {
     "topic": [None, b"orders", ["orders"], "\udc80", "x" * 40_000],
@@ -130,44 +130,109 @@ def test_a_callback_may_send_even_to_a_new_topic_and_is_refused_calls_that_wait(
     fake.add_topic("forwarded")
     refusals = []
 
-    def forward(metadata, error):
+    def forward(*_):
         future = producer.send("forwarded", b"two")
         producer.send("orders", b"three")
         for call in (producer.flush, producer.close, future.result, lambda: producer.send_and_wait("orders")):
             try:
                 call()
-            except RuntimeError as refusal:
-                refusals.append("inside a callback" in str(refusal))
+            except RuntimeError as error:
+                refusals.append("inside a callback" in str(error))
 
     with sync.Producer(bootstrap_servers=fake.bootstrap_servers) as producer:
         producer.send("orders", b"one", on_delivery=forward)
     assert (values(fake), values(fake, "forwarded"), refusals) == ([b"one", b"three"], [b"two"], [True] * 4)
 
 
-@known_fault
-@pytest.mark.long
-def test_a_send_does_not_wait_for_a_callback_while_the_buffer_has_room(fake):
-    """The callback stands for one that needs a lock which the sending thread holds."""
-
-    def on_delivery(*_):
+@pytest.mark.parametrize("way", ["on_delivery", "future"])
+def test_neither_a_send_nor_its_result_waits_for_a_callback(fake, way):
+    def callback(*_):
         has_begun.set()
-        waits.append(has_sent.wait(1))
+        with lock:
+            called.append(True)
 
-    has_begun, has_sent, waits = threading.Event(), threading.Event(), []
-    with sync.Producer(bootstrap_servers=fake.bootstrap_servers) as producer:
-        producer.send("orders", b"", on_delivery=on_delivery)
-        assert has_begun.wait(20)
+    lock, has_begun, called = threading.Lock(), threading.Event(), []
+    with sync.Producer(bootstrap_servers=fake.bootstrap_servers, linger_ms=60_000) as producer:
+        with lock:
+            future = producer.send("orders", b"", on_delivery=callback if way == "on_delivery" else None)
+            if way == "future":
+                future.add_done_callback(callback)
+            last = [producer.send("orders", bytes(300_000)) for _ in range(10)][-1]
+            assert has_begun.wait(20)
+            assert last.result(20).offset == 10
+            with pytest.raises(ClientError, match="callbacks are still running"):
+                producer.flush(timeout_ms=10)
+        producer.flush()
+        assert called == [True]
+
+
+def test_callbacks_that_have_not_run_use_buffer_memory(fake):
+    def send():
+        return producer.send(
+            "orders", b"", on_delivery=lambda metadata, _: offsets.append(may_run.wait(20) and metadata.offset)
+        )
+
+    may_run, offsets, settings = threading.Event(), [], {"buffer.memory": 3200, "max.block.ms": 200, "linger.ms": 0}
+    with sync.Producer(settings, bootstrap_servers=fake.bootstrap_servers) as producer:
         for _ in range(10):
-            producer.send("orders", bytes(100_000))
-        has_sent.set()
-    assert waits == [True], KNOWN_FAULT
+            send().result(20)
+        with pytest.raises(ClientError, match=r"no buffer space.*callbacks"):
+            send().result(20)
+        may_run.set()
+        producer.flush()
+        send()
+    assert offsets[:10] == list(range(10))
+    assert offsets[-1] == 10
+
+
+def expect(error, call, *arguments):
+    with pytest.raises(error):
+        call(*arguments)
+
+
+SEEING = {
+    "result": lambda future: expect(ClientError, future.result),
+    "exception": lambda future: future.exception(),
+    "callback": lambda future: future.add_done_callback(lambda _: None),
+}
+NOT_SEEING = {
+    "nothing": lambda _: None,
+    "done": lambda future: future.done(),
+    "timeout": lambda future: expect(TimeoutError, future.result, 0),
+}
+
+
+@pytest.mark.parametrize("end", ["flush", "close", "block"])
+@pytest.mark.parametrize("look", SEEING | NOT_SEEING)
+def test_a_failure_is_raised_once_unless_the_program_has_seen_it(fake, look, end):
+    fake.script(PRODUCE, refusal(ErrorCode.TOPIC_AUTHORIZATION_FAILED))
+    producer = sync.Producer(bootstrap_servers=fake.bootstrap_servers, linger_ms=0 if look in SEEING else 60_000)
+    (SEEING | NOT_SEEING)[look](producer.send("orders", b"x"))
+    with nullcontext() if look in SEEING else pytest.raises(ClientError, match="1 record could not be sent"):
+        producer.__exit__(None, None, None) if end == "block" else getattr(producer, end)()
+    producer.close()
+
+
+def test_a_flush_raises_a_send_of_a_callback_that_was_refused(fake):
+    with sync.Producer(bootstrap_servers=fake.bootstrap_servers) as producer:
+        producer.send("orders", b"", on_delivery=lambda *_: producer.send("orders", bytes(2**21)))
+        with pytest.raises(ClientError, match="MESSAGE_TOO_LARGE"):
+            producer.flush(), producer.flush()
+
+
+def test_close_in_a_finally_clause_does_not_replace_the_exception(fake):
+    fake.script(PRODUCE, refusal(ErrorCode.TOPIC_AUTHORIZATION_FAILED))
+    producer = sync.Producer(bootstrap_servers=fake.bootstrap_servers)
+    with pytest.raises(LookupError, match="the producer has failed too"), closing(producer):
+        raise LookupError(producer.send("orders", b"x"))
 
 
 def test_close_reports_how_many_records_it_drops_and_later_calls_are_refused(fake, caplog):
     fake.script(PRODUCE, InjectedFault.SILENCE)
     producer = sync.Producer(bootstrap_servers=fake.bootstrap_servers)
     futures = [producer.send("orders", b"x") for _ in range(3)]
-    producer.close(timeout_ms=100)
+    with pytest.raises(ClientError, match="3 records could not be sent"):
+        producer.close(timeout_ms=100)
     assert caplog.messages == ["the producer was closed before 3 records were acknowledged"]
     assert {future.exception(0).code for future in futures} == {ErrorCode.REQUEST_TIMED_OUT}
     for call in (producer.flush, lambda: producer.send("orders")):
@@ -222,6 +287,6 @@ def test_a_flush_waits_for_an_earlier_send_of_a_callback(fake):
                 producer.flush(timeout_ms=10)
         finally:
             # The flush must not let this record linger while it waits for the other.
-            producer.send("orders", b"c", on_delivery=lambda *_: may_answer.set())
+            producer.send("orders", b"c", on_delivery=lambda *_: producer._thread.call(may_answer.set))
         producer.flush(timeout_ms=30_000)
         assert values(fake, "audit") == [b"b"]

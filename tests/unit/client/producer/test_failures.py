@@ -1,0 +1,109 @@
+"""`flush`, `close` and the end of the block raise each failed send that the program has not seen."""
+
+import asyncio
+from contextlib import suppress
+
+import pytest
+
+from client import ClientError, ErrorCode
+from client.producer.failures import Failure, UnseenFailures
+from cluster.wire.messages.produce import PRODUCE
+from tests.unit.client.producer.rig import refusal, run, values
+
+DENIED = refusal(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+
+
+async def send_denied(fake, producer, record_count=1):
+    fake.add_topic("orders")
+    fake.script(PRODUCE, DENIED)
+    return [await producer.send("orders", b"x") for _ in range(record_count)]
+
+
+@pytest.mark.parametrize("end", ["flush", "close"])
+def test_only_the_unseen_records_of_a_batch_are_raised_and_only_once(end):
+    async def scenario(fake, producer):
+        awaited, given_up, with_callback, _ = await send_denied(fake, producer, 4)
+        with_callback.add_done_callback(lambda *_: None)
+        waiting, cancelled = map(asyncio.ensure_future, (awaited, given_up))
+        await asyncio.sleep(0)
+        cancelled.cancel()
+        with pytest.raises(ClientError, match="TOPIC_AUTHORIZATION_FAILED orders/0: 2 records could not be sent"):
+            await getattr(producer, end)()
+        await getattr(producer, end)()
+        with pytest.raises(ClientError):
+            await waiting
+        assert producer.counters.failed == 4
+
+    run(scenario, linger_ms=60_000)
+
+
+@pytest.mark.parametrize("seen", [0, 1])
+def test_a_split_batch_raises_only_for_its_failed_half(seen):
+    async def scenario(fake, producer):
+        fake.add_topic("orders")
+        fake.script(PRODUCE, refusal(ErrorCode.MESSAGE_TOO_LARGE), DENIED)
+        deliveries = [await producer.send("orders", value) for value in (b"a", b"b")]
+        deliveries[seen].add_done_callback(lambda *_: None)
+        try:
+            await producer.flush()
+        except ClientError as error:
+            raised.append(error.code)
+        assert values(fake) == [b"b"]
+
+    raised = []
+    run(scenario, linger_ms=60_000, max_in_flight_requests_per_connection=1)
+    assert raised == [ErrorCode.TOPIC_AUTHORIZATION_FAILED] * seen
+
+
+@pytest.mark.parametrize(
+    ("ending", "raised"),
+    [(None, ClientError), (SystemExit(0), ClientError), (SystemExit(3), SystemExit), (LookupError(), LookupError)],
+)
+def test_the_end_of_the_block_replaces_no_other_failure(ending, raised):
+    async def scenario(fake, producer):
+        async def block():
+            async with producer:
+                await send_denied(fake, producer)
+                if ending:
+                    raise ending
+
+        with pytest.raises(raised, match="1 record could not be sent"):
+            await block()
+
+    run(scenario)
+
+
+def test_a_flush_in_an_except_clause_neither_returns_nor_replaces_the_exception():
+    async def scenario(fake, producer):
+        async def send_a_dead_letter():
+            try:
+                raise LookupError
+            except LookupError:
+                await send_denied(fake, producer)
+                await producer.flush()
+
+        with pytest.raises(LookupError, match="the producer has failed too"):
+            await send_a_dead_letter()
+
+    run(scenario)
+
+
+def test_an_aborted_transaction_leaves_nothing_to_raise():
+    async def scenario(fake, producer):
+        fake.add_topic("orders")
+        with suppress(LookupError):
+            async with producer.transaction():
+                await producer.send("orders", b"x")
+                raise LookupError
+        await producer.close()
+        assert producer.counters.failed == 1
+
+    run(scenario, transactional_id="billing", linger_ms=60_000)
+
+
+def test_many_failures_are_counted_in_limited_memory():
+    failures = UnseenFailures()
+    for number in range(10_100):
+        failures.add(Failure(ClientError(ErrorCode.INVALID_RECORD, str(number)), range(2), {0}))
+    assert len(failures._kept) == 10_000
+    assert (str(failures.take()), failures.take()) == ("INVALID_RECORD: 10,100 records could not be sent: 0", None)
