@@ -74,7 +74,6 @@ nav:
       - docs/cli.md
       - docs/settings.md
       - docs/client-reference.md
-      - docs/implicit-commits.md
       - docs/protobuf-indexes.md
       - docs/protocol.md
       - docs/glossary.md

@@ -84,7 +84,7 @@ class Commits:
         """Begin a commit that the program requests. Raises TypeError or ValueError."""
         if offsets is not None:
             return self._progress.commit_named(offsets, self._progress.named_topic_ids)
-        if self._config.enable_auto_offset_store and not self._progress.is_explicit:
+        if self._last.is_rule_used:
             self._last.on_commit()
         return self._begin_default()
 
@@ -174,7 +174,6 @@ class Commits:
             return self._progress.commit_acknowledged()
         if not self._config.enable_auto_offset_store:
             return self._progress.commit_stored()
-        self._last.on_positions_committed()
         return self._progress.commit_returned()
 
     async def _send_starts(self, starts: PendingCommit) -> None:

@@ -9,14 +9,13 @@ Source: KIP-429 (cooperative rebalances), KIP-848.
 import asyncio
 import re
 from collections.abc import Callable, Collection
-from functools import partial
 from typing import Any, Final, assert_never
 
 from client.config import ConsumerConfig
 from client.consumer.commits import Commits
-from client.consumer.last_records import LastRecords
 from client.consumer.open_records import OpenRecords
 from client.consumer.progress import Progress
+from client.consumer.run.worker import worker_of_handler
 from client.consumer.subscription import ListenerMethod, RebalanceListener, SubscriptionPattern, Topics, maybe_await
 from client.group.classic import ClassicMembership
 from client.group.membership import Assigned, Callback, Lost, Membership, MembershipSettings, Revoked
@@ -27,8 +26,8 @@ from client.network.missing_topics import MissingTopics
 from client.network.retry import Deadline
 from cluster.ids import TopicPartition, format_uuid
 
-#: How long a revocation waits for other tasks to finish their records, which the next owner would read again.
-_OTHER_TASKS_MS: Final = 2000
+#: After the end of `run`, the program has so long to close the consumer or to read again, before the member leaves.
+_AFTER_RUN_MS: Final = 3000
 _BUSY_CHECK_MS: Final = 10
 
 
@@ -40,7 +39,6 @@ class Rebalances:
         cluster: Cluster,
         config: ConsumerConfig,
         progress: Progress,
-        last: LastRecords,
         commits: Commits,
         open_records: OpenRecords,
         *,
@@ -50,7 +48,6 @@ class Rebalances:
         self._cluster = cluster
         self._config = config
         self._progress = progress
-        self._last = last
         self._commits = commits
         self._open_records = open_records
         self._wake_poll = wake_poll
@@ -91,26 +88,33 @@ class Rebalances:
         else:
             session.subscribe(topics)
 
-    async def unsubscribe(self, deadline: Deadline) -> None:
+    async def unsubscribe(self, deadline: Deadline, *, after_handlers: bool) -> None:
+        """With `after_handlers`, the time until `deadline` begins again when the handlers of `run` have ended."""
         try:
             if self.session is not None:
                 # The session stays until then, because the last commits need the member's identity.
-                await self._leave_group(self.session, deadline)
+                await self._leave_group(self.session, deadline, after_handlers=after_handlers)
         finally:
             self._commits.session = None
             self.missing_topics.watch(())
             self.set_assignment(())
 
-    async def close(self, deadline: Deadline) -> None:
+    async def close(self, deadline: Deadline, *, after_handlers: bool) -> None:
+        """See `unsubscribe`."""
         self.missing_topics.watch(())
         if self.session is not None:
-            await self._leave_group(self.session, deadline)
+            await self._leave_group(self.session, deadline, after_handlers=after_handlers)
         else:
             if self._commits.is_automatic:
-                await self._wait_for_records(self._progress.assignment, deadline)
+                deadline = await self._wait_for_last_records(deadline, after_handlers=after_handlers)
                 await self._commits.commit_automatically(deadline)
             self._open_records.on_given_up(self._progress.assignment)
         await self._commits.wait(deadline)
+
+    def on_run_ended(self) -> None:
+        """A member that nothing polls would keep its partitions, and block rebalances, for max.poll.interval.ms."""
+        if self.session is not None:
+            self.session.on_run_ended(_AFTER_RUN_MS)
 
     def set_assignment(self, partitions: Collection[TopicPartition]) -> None:
         self._progress.assign(partitions, from_committed=self._commits.coordinator is not None)
@@ -172,19 +176,12 @@ class Rebalances:
                     await self._call_listener(self.listener.on_partitions_assigned, partitions)
                 case Revoked():
                     await self._wait_for_records(callback.partitions)
-                    if self._commits.is_automatic:
-                        await self._wait_while(self._last.are_others_at_work, _OTHER_TASKS_MS)
                     await self._commits.commit_automatically()
                     await self._call_revoked(partitions)
                 case Lost():
                     self._progress.stop_work(partitions)
-                    self._cluster.problems.warn(
-                        "partitions lost",
-                        f"the consumer has lost its membership of group {self._config.group_id}, and other members "
-                        "may read its uncommitted records again -> ask for records more often than "
-                        "max.poll.interval.ms (lower max.poll.records if a poll returns too many), and "
-                        "check the connection to the coordinator",
-                    )
+                    if not session.has_left_after_run:
+                        self._warn_of_lost_membership()
                     await self._call_listener(self.listener.on_partitions_lost, partitions)
                 case _:
                     assert_never(callback)
@@ -196,6 +193,14 @@ class Rebalances:
                 session.on_callback_done(callback)
             if self.session is session:
                 self.set_assignment(session.membership.owned)
+
+    def _warn_of_lost_membership(self) -> None:
+        self._cluster.problems.warn(
+            "partitions lost",
+            f"the consumer has lost its membership of group {self._config.group_id}, and other members may read its "
+            "uncommitted records again -> ask for records more often than max.poll.interval.ms (lower "
+            "max.poll.records if a poll returns too many), and check the connection to the coordinator",
+        )
 
     async def _call_revoked(self, partitions: list[TopicPartition], deadline: Deadline | None = None) -> None:
         """Call the listener, and commit the records that it stores or acknowledges."""
@@ -213,7 +218,7 @@ class Rebalances:
         finally:
             self.listening_task = None
 
-    async def _leave_group(self, session: GroupSession, deadline: Deadline) -> None:
+    async def _leave_group(self, session: GroupSession, deadline: Deadline, *, after_handlers: bool) -> None:
         """Auto-commit, call the listener, wait for the commits in the background, and leave the group."""
         try:
             async with self._callback_lock:
@@ -222,10 +227,11 @@ class Rebalances:
                     self._callback.cancel()
                     await self._await_callback()
                 if not isinstance(session.membership.next_callback(), Lost):
-                    await self._wait_for_records(self._progress.assignment, deadline)
+                    deadline = await self._wait_for_last_records(deadline, after_handlers=after_handlers)
                 owned = session.membership.owned
                 await session.stop()
-                await self._commits.commit_automatically(deadline)
+                if not session.has_left_after_run:
+                    await self._commits.commit_automatically(deadline)
                 if owned and isinstance(session.membership.next_callback(), Lost):
                     await self._call_listener(self.listener.on_partitions_lost, sorted(owned))
                 elif owned:
@@ -235,16 +241,25 @@ class Rebalances:
             await session.stop()
             await session.leave(deadline)
 
+    async def _wait_for_last_records(self, deadline: Deadline, *, after_handlers: bool) -> Deadline:
+        """Return the deadline for committing and leaving."""
+        if after_handlers and self._progress.holder is not None:
+            await self._wait_for_records(self._progress.assignment)
+            return self._cluster.deadline(deadline.timeout_ms)
+        await self._wait_for_records(self._progress.assignment, deadline)
+        return deadline
+
     async def _wait_for_records(self, partitions: Collection[TopicPartition], deadline: Deadline | None = None) -> None:
         """Wait for the acknowledgements of records in flight. Leave half of the time until `deadline` for a commit."""
         self._progress.stop_work(partitions)
-        if self._progress.is_explicit:
-            wait_ms = self._config.acknowledgement_wait_ms
-            wait_ms = wait_ms if deadline is None else min(wait_ms, deadline.remaining_ms() // 2)
-            await self._wait_while(partial(self._progress.has_records_in_flight, partitions), wait_ms)
-
-    async def _wait_while(self, is_busy: Callable[[], bool], timeout_ms: int) -> None:
-        """Wait for the program's work, but not so long that the group removes this member."""
-        deadline = self._cluster.deadline(min(timeout_ms, self._config.max_poll_interval_ms // 2))
-        while is_busy() and deadline.remaining_ms():
+        if not self._progress.is_explicit:
+            return
+        # The group must not remove this member meanwhile. A handler that closes its consumer waits for itself.
+        config = self._config
+        if self._progress.holder is None or worker_of_handler.get() is self._progress.holder:
+            wait_ms = min(config.acknowledgement_wait_ms, config.max_poll_interval_ms // 2)
+        else:
+            wait_ms = config.handler_wait_ms
+        end = self._cluster.deadline(wait_ms if deadline is None else min(wait_ms, deadline.remaining_ms() // 2))
+        while self._progress.has_records_in_flight(partitions) and end.remaining_ms():
             await self._cluster.clock.sleep_ms(_BUSY_CHECK_MS)

@@ -14,6 +14,7 @@ from typing import Any, Final
 from client.consumer.decoder import RecordDecoder
 from client.consumer.record_reader import ConsumerRecord
 from client.consumer.run.handlers import UnusableHandler
+from client.consumer.run.worker import worker_of_handler
 from client.threads import Handoff
 
 NOT_BLOCKING: Final = (
@@ -43,6 +44,8 @@ class HandlerThreads:
         self._busy_count = 0
 
     async def call(self, record: ConsumerRecord) -> None:
+        if self._thread_count == 0:
+            self._context.run(worker_of_handler.set, worker_of_handler.get())
         if self._busy_count == self._thread_count:
             try:
                 threading.Thread(target=self._serve, name=f"blumfeld handler {self._thread_count}", daemon=True).start()

@@ -17,10 +17,8 @@ reading = {
     "group.id": "billing",
     # A restarted program replaces the killed member at once, instead of waiting for its session to expire.
     "group.instance.id": "billing-1",
-    "auto.offset.reset": "earliest",
     # Only the transaction may commit offsets.
     "enable.auto.commit": "false",
-    "isolation.level": "read_committed",
 }
 
 # A new producer with this id aborts the transaction that its predecessor left open.

@@ -19,7 +19,8 @@ for serializer, customer in ((old, {"name": "Ada"}), (new, {"name": "Alan", "cou
     with Producer(settings, value_serializer=serializer) as producer:
         producer.send("customers", customer, partition=0).result()
 
-with Consumer(settings, group_id="mailing", auto_offset_reset="earliest", value_deserializer=new) as consumer:
+with Consumer(settings, group_id="mailing", value_deserializer=new) as consumer:
     consumer.subscribe("customers")
     print(next(consumer).value)
     print(next(consumer).value)
+    consumer.commit()

@@ -28,9 +28,7 @@ async def lifespan(app: FastAPI) -> AsyncIterator[None]:
     servers = os.environ.get("KAFKA_BOOTSTRAP_SERVERS", "127.0.0.1:19092,127.0.0.1:19093,127.0.0.1:19094")
     # One producer serves all requests. Leaving the block flushes it.
     producer = Producer[str, Job](bootstrap_servers=servers, value_serializer=Json(Job))
-    consumer = Consumer(
-        bootstrap_servers=servers, group_id="receipts", auto_offset_reset="earliest", value_deserializer=Json(Job)
-    )
+    consumer = Consumer(bootstrap_servers=servers, group_id="receipts", value_deserializer=Json(Job))
     async with producer, consumer:
         app.state.producer, app.state.consumer = producer, consumer
         consumer.subscribe(os.environ.get("QUEUE", "jobs"))

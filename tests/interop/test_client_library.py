@@ -159,6 +159,8 @@ class Member:
             while not self._stopping:
                 for record in await self.consumer.poll(1000):
                     self._on.read.append((self.name, record.partition, record.offset))
+            # Unlike `commit`, this raises nothing during a rebalance.
+            self.consumer.commit_async()
         finally:
             await self.consumer.close()
 
@@ -412,6 +414,7 @@ def test_iteration_commits_only_the_records_that_were_returned(bootstrap: str) -
                 seen[record.partition] += 1
                 if seen.total() == 25:
                     break
+            await consumer.commit()
         committed = await on.admin.list_group_offsets(on.group)
         assert sum(each.offset for each in committed.values()) == 25
         assert {partition.partition: each.offset for partition, each in committed.items() if each.offset} == dict(seen)
@@ -530,6 +533,7 @@ def test_the_sync_api_works_without_an_event_loop(bootstrap: str) -> None:
             consumer.subscribe([topic])
             values = {next(consumer).value for _ in range(10)}
             assert values == {b"%d" % number for number in range(10)}
+            consumer.commit()
         assert sum(each.offset for each in admin.list_group_offsets(group).values()) == 10
         admin.delete_topics([topic])
 

@@ -145,6 +145,7 @@ class Rounds:
             with Consumer(self._settings | own) as consumer:
                 consumer.subscribe([name])
                 _repeat_until(lambda consumer=consumer: consumer.poll(200), f"records for {group}")
+                consumer.commit()
             # This offset outlasts the round's topic, and has to expire.
             offsets = {TopicPartition(LASTING, 0): OffsetAndMetadata(0)}
             _check(self._admin.alter_group_offsets(group, offsets))

@@ -1,12 +1,13 @@
 """Writes the records that `run` gives up to a dead-letter topic, with the headers of a share group's dead letters."""
 
+from contextlib import suppress
 from typing import Final
 
 from client.config import ConsumerConfig
 from client.consumer.record_reader import ConsumerRecord
 from client.errors import ClientError
 from client.network.client import Cluster
-from client.producer.producer import Producer
+from client.producer.copying_producer import CopyingProducer
 from client.wording import describe_exception
 from cluster.errors import ErrorCode
 
@@ -28,7 +29,7 @@ class DeadLetters:
         self._cluster = Cluster(
             cluster.config, auto_create=config.allow_auto_create_topics, clock=cluster.clock, rng=cluster.rng
         )
-        self._producer: Producer[bytes, bytes] = Producer(
+        self._producer = CopyingProducer(
             cluster=self._cluster,
             bootstrap_servers=[str(server) for server in config.bootstrap_servers],
             request_timeout_ms=config.request_timeout_ms,
@@ -63,4 +64,5 @@ class DeadLetters:
 
     async def close(self) -> None:
         """A write that has not ended is abandoned: its record is unacknowledged, and will be read again."""
-        await self._producer.close(timeout_ms=0)
+        with suppress(ClientError):
+            await self._producer.close(timeout_ms=0)

@@ -7,6 +7,7 @@ ready. The consumer asks the worker, as its `RecordHolder`, before it returns re
 import asyncio
 import sys
 from collections.abc import Awaitable, Collection, Iterator
+from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from client.config import ConsumerConfig
@@ -34,6 +35,13 @@ _TURN_MS: Final = 100
 _ITERATIONS_PER_TURN: Final = 10
 #: How long a stop waits for the handlers that it has cancelled.
 _CANCELLED_MS: Final = 1000
+#: How often a stop looks whether the consumer has closed.
+_STOP_CHECK_MS: Final = 100
+#: A stop that takes longer logs what it waits for.
+_STOP_NOTICE_MS: Final = 5000
+
+#: Set in the tasks and threads of handlers.
+worker_of_handler: Final[ContextVar["Worker | None"]] = ContextVar("worker_of_handler", default=None)
 
 
 class Polled(Protocol):
@@ -73,6 +81,8 @@ class Worker:
         self.task = asyncio.current_task()
         #: The task that is closing the consumer. If it is a handler's, cancelling it would lose the last commit.
         self.closing_task: asyncio.Task[Any] | None = None
+        #: Once the consumer has left its group, waiting for the handlers protects nothing.
+        self.is_consumer_closed = False
         #: What `run` raises.
         self.failure: BaseException | None = None
         #: Whether the wait for the handlers is over. The outcome of a handler then counts for nothing.
@@ -133,7 +143,7 @@ class Worker:
                 self._cluster.problems.warn(
                     ("running", job.partition),
                     f"the handler is still running for {_place(job)}, whose partition this consumer has given up, so "
-                    "the record will be read again -> if handlers need more time, raise acknowledgement.wait.ms",
+                    f"the record will be read again -> {self._advice_for_more_time}",
                 )
 
     # Jobs.
@@ -179,11 +189,14 @@ class Worker:
         if iterations:
             self._loop.call_soon(self._count_down_turn, iterations - 1)
         else:
-            self._turn_due_ms, self._is_turn_scheduled = self._clock.now_ms() + _TURN_MS, False
+            # The turn begins with its first slot, because other tasks may keep the loop for longer than a turn.
+            self._turn_due_ms, self._is_turn_scheduled = sys.maxsize, False
             self._start_slots()
 
     async def _take_jobs(self) -> None:
         scheduler, call, read_clock = self._scheduler, self._handler.call, self._clock.now_ms
+        worker_of_handler.set(self)
+        self._turn_due_ms = min(self._turn_due_ms, read_clock() + _TURN_MS)
         while self._may_start(now_ms := read_clock()) and (job := scheduler.start_next(now_ms)) is not None:
             try:
                 await call(job.record)
@@ -269,16 +282,15 @@ class Worker:
         """Drop the jobs that have not started, and wait for the others. A cancellation ends that wait."""
         self._scheduler.stop()
         self._schedule_retry()
-        config = self._config
         try:
-            await self._wait_for_slots(min(config.acknowledgement_wait_ms, config.max_poll_interval_ms // 2))
+            await self._wait_for_handlers()
         finally:
             self.has_ended = True
             for job in self._scheduler.running:
                 log.warning(
-                    "run() is ending while the handler is still running for %s, so the record will be read again "
-                    "-> if handlers need more time, raise acknowledgement.wait.ms",
+                    "run() is ending while the handler is still running for %s, so the record will be read again -> %s",
                     _place(job),
+                    self._advice_for_more_time,
                 )
             try:
                 if self._handler.is_cancellable:
@@ -291,11 +303,27 @@ class Worker:
                 if self._dead_letters is not None:
                     await self._dead_letters.close()
 
+    async def _wait_for_handlers(self) -> None:
+        deadline, notice = self._cluster.deadline(self._config.handler_wait_ms), self._cluster.deadline(_STOP_NOTICE_MS)
+        while self._slots and not self.is_consumer_closed:
+            await self._wait_for_slots(deadline.cap(_STOP_CHECK_MS))
+            if not deadline.remaining_ms():
+                return
+            if not notice.remaining_ms() and (job := next(iter(self._scheduler.running), None)):
+                text = f"run() waits up to {deadline.remaining_ms() // 1000} s more for the handler of {_place(job)}"
+                self._cluster.problems.warn("stop", f"{text} -> a second signal or cancellation ends the wait")
+
     async def _wait_for_slots(self, timeout_ms: int) -> None:
         if self._slots:
             await asyncio.wait(self._slots, timeout=timeout_ms / 1000)
 
     # Reports.
+
+    @property
+    def _advice_for_more_time(self) -> str:
+        if self._config.names_acknowledgement_wait:
+            return "if handlers need more time, raise or remove acknowledgement.wait.ms"
+        return "give the handler's calls a timeout, or raise max.poll.interval.ms"
 
     def _overdue_jobs(self) -> Iterator[tuple[Job, KafkaError]]:
         now_ms = self._clock.now_ms()

@@ -2,9 +2,9 @@
 
 Run it with the Python of any release, against a cluster without an initial rebalance delay. Each program runs in a
 process of its own on 1,000 records, 100 per poll. The output is JSON: for each program, the records that are lost
-(committed and never processed), those that are duplicated (processed twice, or processed and not committed), and its
-warnings. A program named "ok" has no failure. A "twin" looks like another program to the consumer, but needs the
-opposite.
+(committed and never processed), those that are duplicated (processed twice, or processed and not committed), whether
+the consumer has refused to continue, and whether it has warned of uncommitted records. A program named "ok" has no
+failure. A "twin" looks like another program to the consumer, but needs the opposite.
 """
 
 import asyncio
@@ -528,8 +528,10 @@ def start(function, warnings):
         logging.basicConfig(handlers=[logging.StreamHandler(warnings)], format="%(message)s")
         if asyncio.iscoroutine(result := function()):
             asyncio.run(result)
-    except (SystemExit, ConnectionError, ExceptionGroup):
+    except (SystemExit, ConnectionError):
         pass
+    except (RuntimeError, ExceptionGroup) as error:
+        logging.error("%r", error)
     except BaseException:
         traceback.print_exc()
         status = 1
@@ -546,15 +548,19 @@ def judge(name, group, processed, warnings, status):
     processed.seek(0)
     warnings.seek(0)
     counts = Counter(map(int, processed.read().split()))
-    assert counts, f"{name} has processed nothing"
-    assert status == (signal.SIGKILL if name.endswith("killed") else 0), f"{name} has ended with {status}"
+    log = warnings.read()
+    is_refused = "rewind()" in log
+    assert counts or is_refused, f"{name} has processed nothing"
+    assert is_refused or "Error(" not in log, f"{name} has failed: {log}"
+    assert status == 0, f"{name} has ended with {status}"
     with sync.Consumer(SETTINGS, group_id=group) as consumer:
         (found,) = consumer.committed([TopicPartition("orders", 0)]).values()
     end = 400 if name.startswith("transaction") else found.offset if found else 0
     return {
         "lost": len(set(range(end)) - counts.keys()),
         "duplicated": sum(count - (offset < end) for offset, count in counts.items()),
-        "warnings": warnings.read().splitlines(),
+        "is_refused": is_refused,
+        "is_warned": "call commit()" in log,
     }
 
 

@@ -17,30 +17,18 @@ from tests.e2e.harness import running_cluster
 from tests.levels import ALL, LEVEL_VARIABLE
 from tests.sim.applications import threads
 
-#: The released programs that lose records, and how many. Each has a row in docs/upgrading.md.
+#: The programs that lose records, and how many. Each calls `commit()` after it has cancelled its own worker.
 LOST = {
-    "running_restarted_worker": 50,
-    "exit_mid_parsed_poll_finally": 50,
-    "helper_makes_new_list": 50,
-    "helper_takes_one": 1,
-    "caught_gather": 50 if sys.version_info < (3, 13) else 0,
+    "commit_cancel_then_commit_gather": 50,
+    **dict.fromkeys(("commit_cancel_then_commit_" + each for each in ("getmany", "iterate", "poll")), 1),
 }
-#: The most records that each of the others may duplicate. The default is none.
-DUPLICATED = {
-    **dict.fromkeys(("exit_ok_after_record_finally", "exit_ok_after_record_with"), 1),
-    **dict.fromkeys(("exit_mid_parsed_poll_with", "exit_mid_poll_finally", "exit_mid_poll_with"), 50),
-    **dict.fromkeys(("commit_cancel_then_commit_" + each for each in ("gather", "getmany", "poll")), 50),
-    **dict.fromkeys(("helper_fastapi_service", "helper_gather_awaited"), 50),
-    **dict.fromkeys(("caught_gather", "caught_getmany", "caught_poll"), 50),
-    **dict.fromkeys(("closing_twin_fails_helper_closes", "closing_twin_gather_fails_helper_closes"), 50),
-    **dict.fromkeys(("closing_twin_job_fails_in_pool", "closing_twin_to_thread_gather_cancelled"), 50),
-    **dict.fromkeys(
-        ("exit_ok_after_poll_with", "commit_twin_timed_batch_then_commit", "closing_ok_helper_closes"), 100
-    ),
-    # While one task is stuck at record 150, the others continue at the speed of the machine.
-    **dict.fromkeys(("shared_cancelled", "shared_failed"), 850),
-    "shared_killed": 1000,
+#: The programs that ask for more after a failed loop, or beside a running one.
+REFUSED = {
+    "running_restarted_worker",
+    *("shared_" + each for each in ("cancelled", "failed", "killed", "ok_rebalance", "ok_stop")),
 }
+#: The most records that a program may duplicate, which are those of its last poll.
+POLL_RECORDS = 100
 
 
 @pytest.fixture(scope="module")
@@ -50,15 +38,14 @@ def bootstrap(tmp_path_factory):
         yield cluster.bootstrap
 
 
-def test_programs_of_released_versions_lose_no_record_without_a_warning(bootstrap):
+def test_ordinary_programs_lose_only_records_that_they_commit_themselves(bootstrap):
     command = [sys.executable, "-P", Path(__file__).with_name("released_programs.py"), bootstrap]
     results = json.loads(subprocess.run(command, stdout=subprocess.PIPE, check=True).stdout)
     assert len(results) == 42
-    assert results.keys() >= LOST.keys() | DUPLICATED.keys()
+    assert {name: result["lost"] for name, result in results.items() if result["lost"]} == LOST
+    assert {name for name, result in results.items() if result["is_refused"]} == REFUSED
     for name, result in results.items():
-        assert result["lost"] == LOST.get(name, 0), name
-        assert result["duplicated"] <= DUPLICATED.get(name, 0), name
-        assert not result["lost"] or any("call rewind()" in each for each in result["warnings"]), name
+        assert result["duplicated"] <= (POLL_RECORDS if result["is_warned"] else 0), name
 
 
 # An interrupt may come between the creation of a coroutine and its start.

@@ -54,7 +54,7 @@ def dead_letters(cluster, origin, values, *, prefix="__connect.errors.", partiti
 def records(cluster, topic, partition=0):
     """Return the committed records, once no transaction is open."""
     key, found = TopicPartition(topic, partition), []
-    with Consumer(bootstrap_servers=cluster.bootstrap) as uncommitted:
+    with Consumer(bootstrap_servers=cluster.bootstrap, isolation_level="read_uncommitted") as uncommitted:
         end = uncommitted.end_offsets([key])[key]
     with Consumer(bootstrap_servers=cluster.bootstrap, isolation_level="read_committed") as consumer:
         consumer.assign([key])

@@ -112,6 +112,7 @@ def test_the_permissions_suffice_for_a_transactional_copy(cluster):
         consumer.subscribe("in")
         with producer.transaction():
             producer.send("out", next(consumer).value)
+        consumer.commit()
     cluster.wait_until_consumed("copy", "in")
     assert [each.value for each in cluster.read("out", 1)] == [b"tea"]
     assert cluster.denials() == []

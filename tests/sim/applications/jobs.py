@@ -1,6 +1,5 @@
-"""Programs that end well on a healthy cluster. They get no record twice, and commit all that they have got.
-
-They use only calls that the client of 0.9.0 has, which passes them too.
+"""Programs that end well on a healthy cluster. They get no record twice, and `commit()` covers all that
+they have got, in whichever task.
 """
 
 import asyncio
@@ -55,7 +54,6 @@ class Job:
         await self.rng.choice(TIME_LIMITS)(self.take_all, self.rng.uniform(0.005, 0.03))
 
     async def catch_the_error_of_a_child(self):
-        """Before Python 3.13, the task counts as cancelled from then on."""
         with suppress(ExceptionGroup):
             async with asyncio.TaskGroup() as group:
                 group.create_task(_fail())
@@ -67,20 +65,15 @@ class Job:
         await self.site.delegate(self.take)
 
     async def work(self):
-        cut_short = [self.skip_a_bad_record, self.collect_for_a_time]
-        steps = self.rng.sample([*cut_short, self.take, self.share, self.delegate], 2)
+        steps = self.rng.sample(
+            [self.skip_a_bad_record, self.collect_for_a_time, self.take, self.share, self.delegate], 2
+        )
         self.consumer.subscribe("in")
-        was_cut_short = False
         while not self.is_done:
-            await (step := self.rng.choice(steps))()
-            was_cut_short |= step in cut_short
+            await self.rng.choice(steps)()
         if self.site.chance(0.3):
             await self.catch_the_error_of_a_child()
-        # `close` and `commit()` would leave out the records of a task that was interrupted, or seems so.
-        if was_cut_short or asyncio.current_task().cancelling():
-            await self.consumer.commit(self.consumer.consumed())
-        elif not self.is_automatic:
-            await self.consumer.commit(self.consumer.consumed() if self.site.chance(0.5) else None)
+        await self.consumer.commit(self.consumer.consumed() if self.site.chance(0.3) else None)
 
     # Ends.
 
@@ -92,9 +85,6 @@ class Job:
         with suppress(SystemExit):
             try:
                 await self.work()
-                if self.iterates:
-                    # The exit may also precede the work on the current record.
-                    await self.consumer.commit()
                 sys.exit(self.rng.choice((0, None)))
             finally:
                 await self.consumer.close()

@@ -110,6 +110,9 @@ class LoneReader(RebalanceListener):
                 await self.write()
                 with suppress(Cut):
                     await self.site.delegate(self.read)
+                # The listener's commit covers the last records only after a request for more.
+                self.consumer.pause(*self.positions)
+                await self.consumer.poll()
                 await asyncio.wait_for(self.consumer.close(), 100)
                 self.committed = self.positions
         async with self.site.client(Consumer, group_id="workers") as other:

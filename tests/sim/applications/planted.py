@@ -18,7 +18,6 @@ from client.consumer.rebalances import Rebalances
 from client.consumer.run import worker as runner
 from client.consumer.run.dead_letters import DeadLetters
 from client.consumer.run.scheduler import Scheduler
-from client.consumer.workers import Worker, raised
 from client.group.reconciled import ConsumerProtocolMembership
 from client.group.session import GroupSession
 from client.network.background import Job
@@ -69,11 +68,18 @@ FAULTS = {
         Fault("measuring a batch closes it", Accumulator.drain, "batch.builder_size_bytes", "len(batch.encoded)"),
         Fault("sequence numbers are reused", Sender._run, "raise", "self._accumulator._partitions.clear(); raise"),
         Fault("an aborted block ends normally", Producer._end_transaction, "close = True", "close = False"),
+        Fault("a failure is not raised", Sender._keep_for_flush, "self._transactions is None", "False"),
         Fault("a cancelled job stays dead", Job.start, " and not self._task.done()", ""),
     ],
     "readers": [
-        Fault("a cancelled worker is done", Worker.state.fget, "return State.INTERRUPTED", "return State.ENDED"),
-        Fault("close overlooks an exception", LastRecords.on_end, "has_failed = ", "has_failed = False and "),
+        Fault("a loop may be left early", LastRecords.on_request, "self.is_automatic and", "False and"),
+        Fault("a commit covers unreached records", LastRecords.on_commit, "self._has_poll_loop_begun", "False"),
+        Fault(
+            "closing counts",
+            Consumer._leave_out_last,
+            "if self._progress",
+            "self._ready.in_hand = ()\n        if self._progress",
+        ),
         Fault("unmarked records are committed", Commits._begin_default, "commit_stored", "commit_returned"),
         Fault("a rewind stays in place", Consumer.rewind, "self._progress.rewind()", "pass"),
         Fault(
@@ -117,8 +123,8 @@ FAULTS = {
         Fault("a poll decompresses everything", Fetcher.take, "max(1, ", "max(2**40, "),
     ],
     "jobs": [
-        Fault("a failure rewinds", LastRecords.warn_if_interrupted, "unfinished()", "rewind()"),
-        Fault("exit code 0 is a failure", raised, "error.code in (0, None)", "False"),
+        Fault("a commit leaves out the last records", Commits.begin, "self._last.on_commit()", "pass"),
+        Fault("a finished loop raises", LastRecords._is_unfinished_for, "not all(", "all("),
     ],
     "copiers": [
         Fault("a former member sends offsets", Consumer.group_metadata.fget, "last_identity", "membership.identity"),

@@ -1,8 +1,8 @@
 """The members of a group, which come and go in each of the ways in which programs are written.
 
 No commit passes a record that was not handled, the group handles every record, and no record comes before the
-listener has finished with its partition. A member that marks its records may be cut short in any way. The others are
-cut short only in the ways that `close` can see.
+listener has finished with its partition. Members are cut short in any way, and rewind only when the
+consumer refuses to continue, or when no `for` loop shows how far they have got.
 """
 
 import asyncio
@@ -25,6 +25,8 @@ class Member(RebalanceListener):
         self.consumer.subscribe("in", self)
         self.prepared, self.work_s = set(), self.rng.choice((0.03, 0.1))
         self.iterates = self.rng.random() < 0.5
+        #: Whether the consumer can see that the work on the last records was cut short, and then refuses to continue.
+        self.is_protected = group.settings["enable_auto_commit"] and not self.marks and not self.iterates
 
     async def on_partitions_assigned(self, partitions):
         self.prepared -= set(partitions)
@@ -60,7 +62,12 @@ class Member(RebalanceListener):
             except (Cut, TimeoutError, KafkaError):
                 await asyncio.sleep(0.02)
                 continue
-            assert {each[:2] for each in records} <= self.prepared, "a listener was cut short"
+            except RuntimeError as refusal:
+                if not self.is_protected or "rewind()" not in str(refusal):
+                    raise
+                consumer.rewind()
+                continue
+            assert {each[:2] for each in records[:]} <= self.prepared, "a listener was cut short"
             if consumer.assignment and site.chance(0.2):
                 consumer.pause(self.rng.choice(sorted(consumer.assignment)))
             for record in records:
@@ -71,6 +78,8 @@ class Member(RebalanceListener):
                 self.group.handled.add(record.value)
                 if self.marks:
                     consumer.store_offsets(record)
+                if site.chance(0.05):
+                    consumer.commit_async()
             if site.chance(0.2):
                 await self.commit_or_leave(records)
 
@@ -96,17 +105,19 @@ class Member(RebalanceListener):
         try:
             await self.work(self.rng.choice(([directly], [unseen], WAYS)))
         finally:
-            await self.site.delegate(self.close, None if self.marks else directly)
+            await self.site.delegate(self.close)
 
     async def close(self):
         await self.site.call(self.consumer.close())
 
     async def in_lifespan(self):
         """The block holds a task, which is cancelled and may be started again."""
-        ways = self.rng.choice(([directly], WAYS)) if self.marks else [directly]
+        # A helper task may get records and be cancelled before a loop over them begins.
+        ways = [directly] if self.is_protected else self.rng.choice(([directly], WAYS))
         async with self.consumer:
             for _ in range(self.rng.randint(1, 3)):
-                self.consumer.rewind()
+                if not self.is_protected:
+                    self.consumer.rewind()
                 task = asyncio.create_task(self.work(ways))
                 await asyncio.wait([task], timeout=self.rng.uniform(0.2, 1.5) if self.site.is_storm else None)
                 task.cancel()
@@ -120,8 +131,6 @@ class Member(RebalanceListener):
             with suppress(WorkFailed):
                 time_s = self.rng.uniform(0.2, 1.5) if self.site.is_storm else None
                 await self.rng.choice((by_timeout, by_anyio))(lambda: self.work([directly]), time_s)
-            if not self.marks:
-                self.consumer.rewind()
 
 
 class Group:

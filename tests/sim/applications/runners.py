@@ -15,7 +15,7 @@ from tests.sim.applications.site import GROUP, READING, WorkFailed
 from tests.sim.applications.source import Source
 from tools.replay.dead_letters import dead_letter_of
 
-_SETTINGS = {"acknowledgement_window_records": (3, 20, 10_000), "acknowledgement_wait_ms": (0, 300, 5000)}
+_SETTINGS = {"acknowledgement_window_records": (3, 20, 10_000), "acknowledgement_wait_ms": (0, 300, 5000, None, None)}
 _OPTIONS = {
     "concurrency": (1, 3, 100),
     "backoff_ms": (0, 100, 700),
@@ -48,7 +48,8 @@ class Member:
     def __init__(self, group):
         self.group, self.site, self.rng = group, group.site, group.site.rng
         self.options = self.site.draw(_OPTIONS) | group.options
-        settings = self.site.draw(READING | _SETTINGS) | group.settings
+        settings = {name: it for name, it in self.site.draw(READING | _SETTINGS).items() if it is not None}
+        settings |= group.settings
         self.consumer = self.site.client(Consumer, arguments={"value_deserializer": self.deserialize}, **settings)
         #: The task of each running handler, and what it must not share with another.
         self.running = {}

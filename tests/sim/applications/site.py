@@ -179,7 +179,7 @@ class Site:
 
     async def stored(self, partitions):
         """Return the committed records, once the transactions that are open now have ended."""
-        async with self.client(Consumer) as other:
+        async with self.client(Consumer, isolation_level="read_uncommitted") as other:
             ends = await other.end_offsets(partitions)
         async with self.client(Consumer, auto_offset_reset="earliest", isolation_level="read_committed") as reader:
             reader.assign(partitions)

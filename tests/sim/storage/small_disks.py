@@ -10,7 +10,7 @@ KEY = TopicPartition("t", 0)
 
 
 async def latest_values(site, key=KEY):
-    async with site.client(Consumer, auto_offset_reset="earliest") as consumer:
+    async with site.client(Consumer, auto_offset_reset="earliest", isolation_level="read_uncommitted") as consumer:
         consumer.assign([key])
         end_offset, latest = (await consumer.end_offsets([key]))[key], {}
         while await consumer.position(key) < end_offset:

@@ -141,9 +141,9 @@ class TieredCluster(StoryCluster):
                 await sender.flush()
         await (sender.flush() if producer else sender.close())
 
-    async def read(self, key=T0, **settings):
+    async def read(self, key=T0, isolation_level="read_uncommitted", **settings):
         """Return the values from the log start offset to the end."""
-        consumer = self.client(Consumer, auto_offset_reset="earliest", **settings)
+        consumer = self.client(Consumer, auto_offset_reset="earliest", isolation_level=isolation_level, **settings)
         end_offset, records = (await consumer.end_offsets([key]))[key], []
         consumer.assign([key])
         async with asyncio.timeout(60):

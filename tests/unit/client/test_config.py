@@ -29,16 +29,16 @@ def test_the_key_tables_match_the_config_fields() -> None:
         (PRODUCER_KEYS, ProducerConfig),
         (CONSUMER_KEYS, ConsumerConfig),
     ):
-        derived = {"grown_batch_size", "names_implicit_mode", "names_linger"}
+        derived = {"grown_batch_size", "names_implicit_mode", "names_acknowledgement_wait", "names_linger"}
         assert {name.replace(".", "_") for name in keys} == {field.name for field in fields(settings)} - derived
 
 
-def test_the_defaults_match_kafka() -> None:
+def test_the_defaults_match_kafka_except_for_aborted_records() -> None:
     producer = producer_config(SERVER)
     assert (producer.acks, producer.enable_idempotence, producer.linger_ms, producer.batch_size) == (-1, True, 5, 16384)
     assert (producer.buffer_memory, producer.delivery_timeout_ms) == (33554432, 120000)
     consumer = consumer_config(SERVER)
-    assert (consumer.auto_offset_reset, consumer.isolation_level) == ("latest", "read_uncommitted")
+    assert (consumer.auto_offset_reset, consumer.isolation_level) == ("latest", "read_committed")
     assert (consumer.max_poll_records, consumer.fetch_max_wait_ms) == (500, 500)
 
 
@@ -120,3 +120,16 @@ def test_secrets_are_hidden_and_keep_their_whitespace() -> None:
 
 def _is_secret(name: str) -> bool:
     return SECURITY_KEYS[name].type is ConfigType.PASSWORD
+
+
+@pytest.mark.parametrize(
+    ("given", "policy"),
+    [
+        ({}, "latest"),
+        ({"group.id": "billing"}, "earliest"),
+        ({"group.id": "billing", "auto_offset_reset": "latest"}, "latest"),
+        ({"auto.offset.reset": "earliest"}, "earliest"),
+    ],
+)
+def test_a_group_starts_at_the_earliest_record_unless_the_program_chooses(given, policy):
+    assert consumer_config({"bootstrap.servers": "127.0.0.1:1"} | given).auto_offset_reset == policy

@@ -8,8 +8,6 @@ from contextlib import suppress
 import pytest
 
 from client import Consumer, ConsumerRecord, DeserializationError, RebalanceListener
-from client.consumer import consumer as consumer_module
-from client.consumer import workers
 from client.consumer.acknowledgements import Acknowledgements
 from cluster.config.values import ConfigError
 from cluster.errors import ErrorCode, KafkaError
@@ -309,16 +307,13 @@ def test_calls_that_would_bypass_the_acknowledgements_are_refused():
     run(scenario)
 
 
-def test_no_caller_is_inspected(monkeypatch):
+def test_a_loop_may_be_left_early():
     async def scenario(fake):
-        async with explicit(fake, A, B, max_poll_records=1) as consumer:
-            await anext(consumer), await consumer.getmany(10_000)
+        async with explicit(fake, A, max_poll_records=1) as consumer:
+            async for _ in consumer:
+                break
             assert type(await consumer.poll(10_000)) is list
-            await consumer.commit()
-            assert consumer._last.worker.identity is None
 
-    for module in (workers, consumer_module):
-        monkeypatch.delattr(module, "raised")
     run(scenario)
 
 

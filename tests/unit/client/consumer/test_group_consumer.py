@@ -42,6 +42,7 @@ def test_a_group_reads_everything_and_resumes_where_it_stopped() -> None:
         async with Consumer(settings(fake)) as consumer:
             consumer.subscribe(["orders"])
             assert sorted(await take(consumer, 6)) == list("abcdef")
+            await consumer.commit()
         group = fake.groups.groups["billing"]
         assert {partition: offset for partition, (offset, _) in group.committed.items()} == {A: 3, B: 3}
         assert len(fake.requests_of(LEAVE_GROUP)) == 1
@@ -59,6 +60,7 @@ def test_an_iteration_hands_out_records_that_came_with_the_first_assignment() ->
             consumer.subscribe(["orders"])
             found = [(await anext(consumer)).value for _ in range(4)]
             assert len(set(found)) == 4
+            await consumer.commit()
         committed = fake.groups.groups["billing"].committed
         assert sum(offset for offset, _ in committed.values()) == 4
 
@@ -370,6 +372,7 @@ def test_a_background_commit_of_the_listener_precedes_leaving_the_group(leave) -
         async with Consumer(settings(fake, enable_auto_commit=False)) as consumer:
             consumer.subscribe(["orders"], Commits())
             await take(consumer, 6)
+            assert await consumer.poll() == []
             await leave(consumer)
             committed = fake.groups.groups["billing"].committed
             assert {partition: offset for partition, (offset, _) in committed.items()} == {A: 3, B: 3}

@@ -1,9 +1,8 @@
-"""What is committed when work is cut short, and which warning the program gets."""
+"""The commit rule of the default mode, and stored offsets."""
 
 import asyncio
 import pickle
 import signal
-import sys
 from contextlib import nullcontext, suppress
 from functools import partial
 
@@ -13,8 +12,7 @@ from client import Consumer, RebalanceListener
 from cluster.config.values import ConfigError
 from tests.unit.client.consumer.rig import A, B, committed, fill, run, settings
 
-LEFT_OUT, INCLUDED, GOES_ON = "are not committed", "are committed, although", "call rewind() before the next poll"
-HELD_BACK = "commits stop before"
+REFUSAL = r"left early or is still running.*rewind\(\).*commit\(\).*run\(\)"
 
 
 @pytest.fixture(autouse=True)
@@ -28,211 +26,208 @@ async def read(consumer):
     assert [record.offset for record in await consumer.poll(10_000)] == [0, 1, 2]
 
 
-async def fail(consumer):
+async def stop_at(consumer, offset):
+    for record in await consumer.poll(10_000):
+        if record.offset == offset:
+            break
+
+
+async def poll_again(consumer):
     await read(consumer)
-    raise LookupError
-
-
-async def exit_normally(consumer):
-    await read(consumer)
-    sys.exit(0)
-
-
-async def exit_before_the_loop(consumer):
-    assert await consumer.poll(10_000)
-    sys.exit(0)
-
-
-async def exit_with_an_error(consumer):
-    await read(consumer)
-    sys.exit(1)
-
-
-async def exit_in_a_handler(consumer):
-    try:
-        await fail(consumer)
-    except LookupError:
-        sys.exit(0)
-
-
-async def exit_with_a_signal_handler(handler, consumer):
-    signal.signal(signal.SIGUSR1, handler)
-    await read(consumer)
-    signal.raise_signal(signal.SIGUSR1)
-
-
-def shut_down(_number, _frame):
-    sys.exit(0)
-
-
-def shut_down_without_arguments(number, frame):
-    signal.signal(number, signal.SIG_IGN)
-    del number, frame
-    sys.exit(0)
-
-
-def shut_down_without_frame(_number, frame):
-    frame = None
-    sys.exit(frame)
-
-
-class Service:
-    def __call__(self, *arguments):
-        del arguments
-        sys.exit(0)
-
-
-async def commit_and_exit(consumer):
-    await read(consumer)
-    await consumer.commit()
-    sys.exit(0)
-
-
-async def read_in_a_task(consumer):
-    await asyncio.create_task(read(consumer))
-
-
-async def fail_in_a_task(consumer):
-    await asyncio.gather(fail(consumer), return_exceptions=True)
-
-
-async def poll_after_a_failed_task(consumer):
-    await fail_in_a_task(consumer)
     assert await consumer.poll() == []
 
 
-async def commit_after_a_failed_task(consumer):
-    await fail_in_a_task(consumer)
-    await consumer.commit()
-
-
-async def commit_all_after_a_failed_task(consumer):
-    await fail_in_a_task(consumer)
-    await consumer.commit(consumer.consumed())
-
-
-async def rewind_after_a_failed_task(consumer):
-    await fail_in_a_task(consumer)
-    consumer.rewind()
+async def commit(consumer):
     await read(consumer)
-
-
-async def start_slow_task(consumer):
-    async def work():
-        await asyncio.wait_for(consumer.poll(10_000), 20)
-        has_records.set()
-        with suppress(asyncio.CancelledError):
-            await asyncio.Event().wait()
-
-    has_records = asyncio.Event()
-    task = asyncio.create_task(work())
-    await has_records.wait()
-    return task
-
-
-async def cancel_a_task(consumer):
-    (task := await start_slow_task(consumer)).cancel()
-    await task
-
-
-async def overtake_and_cancel_a_task(consumer):
-    task = await start_slow_task(consumer)
-    await consumer.poll()
-    task.cancel()
-    await task
-
-
-async def overtake_a_task_and_commit(consumer):
-    await start_slow_task(consumer)
-    await consumer.poll()
     await consumer.commit()
 
 
-async def overtake_a_task_and_commit_all(consumer):
-    await start_slow_task(consumer)
-    await consumer.poll()
-    await consumer.commit(consumer.consumed())
+async def commit_without_a_loop(consumer):
+    assert (await consumer.poll(10_000))[0]
+    await consumer.commit()
 
 
-async def get_records_from_a_task(consumer):
-    async def take():
-        return await consumer.poll(10_000)
-
-    await asyncio.create_task(take())
-
-
-async def commit_a_part_and_fail(consumer):
+async def commit_a_part(consumer):
     await read(consumer)
     await consumer.commit({A: 2})
-    raise LookupError
 
 
-@pytest.mark.parametrize("has_block", [False, True])
+async def commit_after_a_break(consumer):
+    await stop_at(consumer, 1)
+    await consumer.commit()
+
+
+async def commit_in_a_sorted_list(consumer):
+    (records := await consumer.poll(10_000)).reverse()
+    for _ in records:
+        break
+    await consumer.commit()
+
+
+async def commit_each_record(consumer):
+    for _ in await consumer.poll(10_000):
+        await consumer.commit()
+    await consumer.poll()
+
+
+async def use_indexes(consumer):
+    for offset in range(3):
+        assert (await consumer.poll(10_000, max_records=1))[0].offset == offset
+
+
+async def zip_after_a_loop(consumer):
+    records = await consumer.poll(10_000)
+    assert len(list(zip([each.offset for each in records], records, strict=False))) == 3
+    await consumer.poll()
+
+
+async def search_before_a_loop(consumer):
+    records = await consumer.poll(10_000)
+    assert any(each.offset == 0 for each in records)
+    assert len(list(records)) == 3
+    await consumer.poll()
+
+
+async def take_two(consumer):
+    await anext(consumer), await anext(consumer)
+
+
+async def iterate_until_stop(consumer):
+    async for record in consumer:
+        if record.offset == 1:
+            consumer.stop()
+
+
+async def iterate_until_break(consumer):
+    async for record in consumer:
+        if record.offset == 1:
+            break
+
+
+@pytest.mark.parametrize("end", ["block", "exception", "unsubscribe"])
 @pytest.mark.parametrize(
-    ("program", "offset", "warnings"),
+    ("program", "offset", "warns"),
     [
-        (read, 3, []),
-        (fail, 0, [LEFT_OUT]),
-        (exit_normally, 3, [INCLUDED]),
-        (exit_before_the_loop, 0, [LEFT_OUT]),
-        (exit_with_an_error, 0, [LEFT_OUT]),
-        (exit_in_a_handler, 0, [LEFT_OUT]),
-        (partial(exit_with_a_signal_handler, shut_down), 0, [LEFT_OUT]),
-        (partial(exit_with_a_signal_handler, lambda *_: sys.exit()), 0, [LEFT_OUT]),
-        (partial(exit_with_a_signal_handler, shut_down_without_arguments), 0, [LEFT_OUT]),
-        (partial(exit_with_a_signal_handler, partial(shut_down_without_arguments)), 0, [LEFT_OUT]),
-        (partial(exit_with_a_signal_handler, shut_down_without_frame), 0, [LEFT_OUT]),
-        (partial(exit_with_a_signal_handler, Service()), 0, [LEFT_OUT]),
-        (commit_and_exit, 3, []),
-        (read_in_a_task, 3, []),
-        (fail_in_a_task, 0, [LEFT_OUT]),
-        (poll_after_a_failed_task, 3, [GOES_ON]),
-        (commit_after_a_failed_task, 0, ["commit() leaves out", LEFT_OUT]),
-        (commit_all_after_a_failed_task, 3, [GOES_ON]),
-        (rewind_after_a_failed_task, 3, []),
-        (start_slow_task, 0, [LEFT_OUT]),
-        (cancel_a_task, 0, [LEFT_OUT]),
-        (overtake_and_cancel_a_task, 0, [HELD_BACK]),
-        (overtake_a_task_and_commit, 0, []),
-        (overtake_a_task_and_commit_all, 3, ["another task may still be processing"]),
-        (get_records_from_a_task, 3, [INCLUDED]),
-        (commit_a_part_and_fail, 2, [LEFT_OUT]),
+        (read, 0, True),
+        (poll_again, 3, False),
+        (commit, 3, False),
+        (commit_without_a_loop, 3, False),
+        (commit_a_part, 2, True),
+        (commit_after_a_break, 2, True),
+        (commit_in_a_sorted_list, 0, True),
+        (commit_each_record, 3, False),
+        (use_indexes, 2, True),
+        (zip_after_a_loop, 3, False),
+        (search_before_a_loop, 3, False),
+        (take_two, 1, True),
+        (iterate_until_stop, 2, False),
+        (iterate_until_break, 1, True),
     ],
 )
-def test_a_program_commits_and_is_warned_as_the_manual_says(caplog, program, offset, warnings, has_block):
-    if has_block and program is exit_normally:
-        offset, warnings = 0, [LEFT_OUT]
-
+def test_records_count_after_a_request_or_a_commit_and_closing_warns_of_the_rest(caplog, program, offset, warns, end):
     async def scenario(fake):
-        consumer = Consumer(settings(fake))
-        consumer.assign([A])
-        with suppress(LookupError, SystemExit):
-            async with consumer if has_block else nullcontext():
-                try:
-                    await program(consumer)
-                finally:
-                    if not has_block:
-                        await consumer.close()
+        with suppress(LookupError):
+            async with Consumer(settings(fake)) as consumer:
+                consumer.subscribe("orders") if end == "unsubscribe" else consumer.assign([A])
+                await program(consumer)
+                if end == "exception":
+                    raise LookupError
+                if end == "unsubscribe":
+                    await consumer.unsubscribe()
+        assert committed(fake) == offset
+
+    async def without_the_other_partition(fake):
+        del fake.topics["orders"].logs[1]
+        await scenario(fake)
+
+    run(without_the_other_partition)
+    assert ["are not committed" in line for line in caplog.messages] == [True] * warns
+
+
+async def leave_the_second_loop(consumer):
+    records = await consumer.poll(10_000)
+    assert len(list(records)) == 3
+    for _ in records:
+        break
+
+
+@pytest.mark.parametrize("ask", [anext, Consumer.poll, Consumer.getmany, lambda each: anext(aiter(each))])
+@pytest.mark.parametrize(
+    ("program", "offset"),
+    [
+        (partial(stop_at, offset=0), 0),
+        (partial(stop_at, offset=2), 0),
+        (commit_after_a_break, 2),
+        (leave_the_second_loop, 0),
+        (iterate_until_break, 1),
+    ],
+)
+def test_asking_for_more_after_an_unfinished_loop_raises_until_a_rewind(program, offset, ask):
+    async def scenario(fake):
+        async with Consumer(settings(fake, auto_commit_interval_ms=0)) as consumer:
+            consumer.assign([A])
+            await program(consumer)
+            for _ in range(2):
+                with pytest.raises(RuntimeError, match=REFUSAL):
+                    await ask(consumer)
+            consumer.rewind()
+            assert (await anext(consumer)).offset == offset
         assert committed(fake) == offset
 
     run(scenario)
-    lines = [each.message for each in caplog.records if each.name == "blumfeld.client"]
-    assert all(part in line for part, line in zip(warnings, lines, strict=True))
 
 
-def test_an_exit_between_the_partitions_of_getmany_commits_none_of_them():
+@pytest.mark.parametrize(
+    ("given", "remedy"),
+    [
+        ({}, Consumer.commit_async),
+        ({}, lambda consumer: consumer.seek(A, 2)),
+        ({"enable_auto_commit": False}, id),
+        ({"enable_auto_offset_store": False}, id),
+        ({"group_id": ""}, id),
+    ],
+)
+def test_a_new_loop_may_follow_a_commit_or_a_seek_and_is_free_without_automatic_commits(given, remedy):
     async def scenario(fake):
-        consumer = Consumer(settings(fake))
-        consumer.assign([A, B])
-        while None in map(consumer.high_watermark, (A, B)):  # noqa: ASYNC110
-            await asyncio.sleep(0.001)
-        with suppress(SystemExit):
-            try:
-                assert len(list((await consumer.getmany())[A])) == 3
-                sys.exit(0)
-            finally:
-                await consumer.close()
-        assert fake.groups.groups["billing"].committed[B][0] == 0
+        async with Consumer(settings(fake, **given)) as consumer:
+            consumer.assign([A])
+            await iterate_until_break(consumer)
+            remedy(consumer)
+            assert (await anext(aiter(consumer))).offset == 2
+
+    run(scenario)
+
+
+def test_a_second_loop_raises_while_the_first_is_working_on_a_record():
+    async def scenario(fake):
+        async def work():
+            async for _ in consumer:
+                await asyncio.Event().wait()
+
+        async with Consumer(settings(fake)) as consumer:
+            consumer.assign([A])
+            (done,), (working,) = await asyncio.wait(
+                [asyncio.create_task(work()) for _ in range(2)], return_when=asyncio.FIRST_COMPLETED
+            )
+            working.cancel()
+            with pytest.raises(RuntimeError, match=REFUSAL):
+                done.result()
+        assert committed(fake) == 0
+
+    run(scenario)
+
+
+def test_a_commit_between_the_partitions_of_getmany_covers_only_the_finished_one():
+    async def scenario(fake):
+        async with Consumer(settings(fake)) as consumer:
+            consumer.assign([A, B])
+            while None in map(consumer.high_watermark, (A, B)):  # noqa: ASYNC110
+                await asyncio.sleep(0.001)
+            assert len(list((await consumer.getmany())[A])) == 3
+            await consumer.commit()
+            with pytest.raises(RuntimeError, match=REFUSAL):
+                await consumer.getmany()
+        assert (committed(fake), fake.groups.groups["billing"].committed[B][0]) == (3, 0)
 
     run(scenario)
 
@@ -243,21 +238,6 @@ def test_the_list_of_a_poll_is_pickled_as_a_plain_list():
             consumer.assign([A])
             copy = pickle.loads(pickle.dumps(records := await consumer.poll(10_000)))
             assert (type(copy), copy) == (list, records)
-
-    run(scenario)
-
-
-def test_a_worker_that_has_ended_after_stop_is_committed_during_an_exception():
-    async def scenario(fake):
-        consumer = Consumer(settings(fake))
-        consumer.assign([A])
-        await read_in_a_task(consumer)
-        try:
-            raise LookupError
-        except LookupError:
-            consumer.stop()
-            await consumer.close()
-        assert committed(fake) == 3
 
     run(scenario)
 
@@ -418,23 +398,5 @@ def test_the_offsets_that_a_listener_stores_after_an_exception_are_committed(end
                         await getattr(consumer, end)()
         await consumer.close()
         assert committed(fake) == offset
-
-    run(scenario)
-
-
-def test_a_commit_that_stops_before_an_earlier_interrupted_task_warns(caplog):
-    async def step(consumer):
-        await anext(consumer)
-        raise LookupError
-
-    async def scenario(fake):
-        async with Consumer(settings(fake, max_poll_interval_ms=10**8)) as consumer:
-            consumer.assign([A])
-            await anext(consumer)
-            with suppress(LookupError):
-                await asyncio.create_task(step(consumer))
-            await anext(consumer)
-        assert committed(fake) == 1
-        assert HELD_BACK in caplog.text
 
     run(scenario)

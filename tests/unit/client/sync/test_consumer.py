@@ -1,6 +1,5 @@
 """The blocking consumer: listeners, deserializers, wrong arguments and warnings."""
 
-import asyncio
 import inspect
 import signal
 import socket
@@ -8,7 +7,7 @@ import threading
 import time
 from collections import deque
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, suppress
+from contextlib import suppress
 
 import pytest
 
@@ -46,6 +45,7 @@ def test_a_listener_runs_in_the_polling_thread_and_may_seek_and_commit(fake):
     with sync.Consumer(settings(fake, enable_auto_commit=False)) as consumer:
         consumer.subscribe("orders", Listener())
         assert next(consumer).value == b"b"
+        assert consumer.poll() == []
         consumer.unsubscribe()
     (commit,) = fake.requests_of(OFFSET_COMMIT)
     assert commit.member_id
@@ -289,32 +289,39 @@ def test_a_pause_or_seek_doubles_no_record_that_another_thread_takes_meanwhile(f
         assert [record.value for record in taken] == [b"a", b"b", b"c", b"d"]
 
 
-@pytest.mark.parametrize(("has_ended", "offset"), [(False, 0), (True, 1)])
-def test_close_leaves_out_the_record_of_a_thread_that_is_still_running(fake, has_ended, offset):
+@pytest.mark.parametrize(("commits", "offset"), [(False, 0), (True, 1)])
+def test_close_leaves_out_the_last_record_unless_any_thread_has_committed_it(fake, commits, offset):
     produce(fake, b"a")
     with ThreadPoolExecutor() as pool, sync.Consumer(settings(fake)) as consumer:
         consumer.assign([ORDERS])
         pool.submit(lambda: next(consumer)).result()
-        if has_ended:
-            pool.shutdown()
+        if commits:
+            consumer.commit()
     assert committed_offset(fake) == offset
 
 
-@pytest.mark.parametrize("method", ["poll", "getmany"])
-@pytest.mark.parametrize(("fails", "offset"), [(False, 1), (True, 0)])
-def test_the_thread_of_a_pool_that_only_polls_holds_no_record_back(fake, method, fails, offset):
-    async def main():
-        with suppress(LookupError), closing(sync.Consumer(settings(fake))) as consumer:
-            consumer.assign([ORDERS])
-            polled = await asyncio.to_thread(getattr(consumer, method), 10_000)
-            assert [record.offset for record in (polled if method == "poll" else polled[ORDERS])] == [0]
-            if fails:
-                consumer.stop()
-                raise LookupError
+@pytest.mark.parametrize("ask", [next, sync.Consumer.poll, sync.Consumer.getmany, lambda each: next(iter(each))])
+@pytest.mark.parametrize("polls", [False, True])
+def test_asking_for_more_raises_after_a_loop_was_left_early(fake, polls, ask):
+    produce(fake, b"a", b"b")
+    with sync.Consumer(settings(fake)) as consumer:
+        consumer.assign([ORDERS])
+        for _ in consumer.poll(10_000) if polls else consumer:
+            break
+        with pytest.raises(RuntimeError, match=r"rewind\(\).*commit\(\).*run\(\)"):
+            ask(consumer)
+        consumer.rewind()
+        assert next(consumer).offset == 0
+    assert committed_offset(fake) == 0
 
-    produce(fake, b"a")
-    asyncio.run(main())
-    assert committed_offset(fake) == offset
+
+def test_a_loop_that_ends_by_stop_commits_its_last_record(fake, caplog):
+    produce(fake, b"a", b"b")
+    with sync.Consumer(settings(fake)) as consumer:
+        consumer.assign([ORDERS])
+        for _ in consumer:
+            consumer.stop()
+    assert (committed_offset(fake), caplog.messages) == (1, [])
 
 
 def test_close_puts_the_former_signal_handler_back(fake):

@@ -4,11 +4,15 @@ import multiprocessing
 import subprocess
 import sys
 import textwrap
+from concurrent.futures import ThreadPoolExecutor
+from signal import SIGINT, SIGTERM
 
 import pytest
 
+from cluster.errors import ErrorCode
 from cluster.wire.messages.produce import PRODUCE
 from tests.unit.client.fake_cluster import InjectedFault
+from tests.unit.client.producer.rig import refusal
 
 pytestmark = pytest.mark.long
 
@@ -61,11 +65,11 @@ ENDINGS = {
 }
 
 
-def run(fake, program, first_line=""):
+def run(fake, program, first_line="", exit_codes=(0,)):
     source = first_line + PRELUDE + textwrap.dedent(program)
     command = [sys.executable, "-W", "ignore::DeprecationWarning", "-c", source, fake.bootstrap_servers]
     done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
-    assert done.returncode == 0, done.stderr
+    assert done.returncode in exit_codes, done.stderr
     return done
 
 
@@ -84,8 +88,57 @@ def test_a_program_that_ends_sends_its_records_first(fake, ending):
 )
 def test_a_program_that_ends_says_how_many_records_it_could_not_send(fake, ending):
     fake.script(PRODUCE, InjectedFault.SILENCE)
-    shorter = "from client.producer import sender; sender.EXIT_FLUSH_MS = 200"
-    assert "ended before 10 records were acknowledged" in run(fake, ENDINGS[ending], shorter).stderr
+    program = 'settings |= {"request.timeout.ms": 3000, "delivery.timeout.ms": 3000, "linger.ms": 0}\n'
+    log = run(fake, program + textwrap.dedent(ENDINGS[ending])).stderr
+    assert "the producer waits for the acknowledgement of 10 records" in log
+    assert "ended before 10 records were acknowledged" in log or "records for orders have failed" in log
+
+
+@pytest.mark.parametrize("ending", ["blocking, exit in the block", "asyncio, exit in the block"])
+def test_a_program_cannot_leave_the_block_with_exit_code_0_after_a_failed_send(fake, ending):
+    fake.script(PRODUCE, refusal(ErrorCode.TOPIC_AUTHORIZATION_FAILED))
+    assert "10 records could not be sent" in run(fake, ENDINGS[ending], exit_codes=[1]).stderr
+
+
+def test_ctrl_c_ends_a_program_without_waiting_for_the_delivery_timeout(fake):
+    fake.script(PRODUCE, *[InjectedFault.SILENCE] * 100)
+    head = 'import signal\nsettings["delivery.timeout.ms"] = 10**7\n'
+    interrupt = "os.kill(os.getpid(), signal.SIGINT)"
+    asyncio_interrupt = f"{interrupt}; await asyncio.sleep(60)"
+    send = 'producer.send("orders", b"x")'
+    programs = [
+        f"producer = sync.Producer(settings); {send}; {interrupt}",
+        f"with sync.Producer(settings) as producer: {send}; {interrupt}",
+        f"async def main(): producer = blumfeld.Producer(settings); await {send}; {asyncio_interrupt}",
+        f"async def main():\n async with blumfeld.Producer(settings) as producer: await {send}; {asyncio_interrupt}",
+    ]
+    # Python exits with 1 if another thread has called `exec` since the interrupt.
+    with ThreadPoolExecutor() as pool:
+        for done in pool.map(
+            lambda each: run(fake, f"{head}{each}\nasyncio.run(main())", exit_codes=[-SIGINT, 1]), programs
+        ):
+            assert "before 1 record was acknowledged" in done.stderr
+
+
+@pytest.mark.parametrize("number", [SIGTERM, SIGINT], ids=lambda each: each.name)
+def test_a_second_signal_ends_a_program_that_restarts_run(fake, number):
+    program = f"""
+        import signal
+        with sync.Producer(settings) as producer:
+            for _ in range(10): producer.send("orders", b"x")
+        for _ in range(2):
+            with sync.Consumer(bootstrap_servers=sys.argv[1], group_id="workers") as consumer:
+                consumer.assign([("orders", 0)])
+                sent = []
+                def handle(record):
+                    if not sent:
+                        sent.append(signal.pthread_kill(main, {number.value}))
+                    time.sleep(0.1)
+                consumer.run(handle, concurrency=1)
+            print("stopped", flush=True)
+    """
+    first_line = "import threading, time; main = threading.get_ident()"
+    assert run(fake, program, first_line, exit_codes=[-number]).stdout == "stopped\n"
 
 
 @pytest.mark.parametrize("method", multiprocessing.get_all_start_methods())
@@ -264,7 +317,7 @@ def test_a_dropped_client_of_any_class_is_closed_without_a_garbage_collection(fa
     """
     done = run(fake, program)
     assert done.stdout == "0\n0\n"
-    assert ["was dropped without" in line for line in done.stderr.splitlines()] == [True, True]
+    assert ["are not committed" in line for line in done.stderr.splitlines()] == [True, True]
 
 
 @pytest.mark.parametrize("call", ["send('absent', b'x')", "flush()", "send_and_wait('orders', b'x')"])

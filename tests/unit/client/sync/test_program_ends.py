@@ -1,13 +1,12 @@
 """What the clients do when tasks, threads and loops end, which the simulation cannot show."""
 
 import asyncio
-import inspect
 
 import pytest
 
 from client import Consumer, Producer, sync
 from tests.unit.client.consumer.rig import settings
-from tests.unit.client.sync.orders import ORDERS, committed_offset, produce
+from tests.unit.client.sync.orders import ORDERS, produce
 
 
 @pytest.mark.parametrize("delay_s", [0, 0.001])
@@ -63,22 +62,6 @@ def test_asyncio_still_logs_a_failed_worker_whose_record_comes_again(fake, caplo
 
     produce(fake, b"a")
     asyncio.run(main())
-
-
-def test_a_normal_end_commits_also_through_other_tasks_and_inside_an_except_clause(fake):
-    async def main():
-        consumer = Consumer(settings(fake))
-        consumer.assign([ORDERS])
-        await asyncio.gather(consumer.poll(20_000))
-        await asyncio.gather(consumer.close())
-        assert inspect.iscoroutinefunction(consumer.close)
-
-    produce(fake, b"a")
-    try:
-        raise ZeroDivisionError
-    except ZeroDivisionError:
-        asyncio.run(main())
-    assert committed_offset(fake) == 1
 
 
 def test_a_commit_by_name_leaves_out_a_topic_that_was_created_again(fake):

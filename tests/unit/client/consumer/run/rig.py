@@ -1,8 +1,48 @@
-"""Adds records for a worker, and waits for its results."""
+"""Runs a worker against a fake cluster in virtual time, adds its records, and waits for its results."""
 
 import asyncio
 
+from client import Consumer
+from client.config import consumer_config
+from client.network.client import Cluster
 from cluster.records.record import NewRecord, build_batch
+from tests.fakes import virtual_loop
+from tests.fakes.clocks import LoopClock
+from tests.unit.client.consumer.rig import fill, settings
+from tests.unit.client.fake_cluster import FakeCluster
+
+
+class _LoopWithSockets(virtual_loop.VirtualLoop):
+    """Time also stands still while a socket has data. On loopback, data arrives before its `send` returns."""
+
+    def _run_once(self):
+        if not self._ready and self._selector.select(0):
+            self.call_soon(lambda: None)
+        super()._run_once()
+
+
+def block_loop(time_s):
+    """Stands for a blocking call."""
+    asyncio.get_running_loop()._now += time_s
+
+
+def run(scenario):
+    async def main():
+        async with FakeCluster(2) as fake:
+            topic = fake.add_topic("orders", 2)
+            fill(topic.logs[0], "a", "b", "c")
+            fill(topic.logs[1], "d", "e", "f")
+            await scenario(fake)
+
+    virtual_loop.run(main, limit_s=120, loop_factory=_LoopWithSockets)
+
+
+def new_consumer(fake, kind=Consumer, **more):
+    functions = {name: more.pop(name) for name in list(more) if name.endswith("deserializer")}
+    given = settings(fake, **more)
+    config = consumer_config(given)
+    cluster = Cluster(config, auto_create=config.allow_auto_create_topics, clock=LoopClock())
+    return kind(given, cluster=cluster, **functions)
 
 
 def add(fake, keys, value=b"v", partition=0):

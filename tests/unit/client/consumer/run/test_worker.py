@@ -1,24 +1,25 @@
 """`Consumer.run` on asyncio. tests/sim/applications/runners.py combines its failures."""
 
 import asyncio
+import random
 import signal
-import time
 from contextlib import suppress
 
 import pytest
 
 from client import ConfigError, Consumer, DeserializationError, ErrorCode, KafkaError, RebalanceListener
+from cluster.records.compression import CompressionType
 from cluster.records.record import NewRecord, build_batch
 from cluster.wire.messages import produce
-from cluster.wire.messages.groups import HEARTBEAT
+from cluster.wire.messages.groups import HEARTBEAT, LEAVE_GROUP
 from tests.known_faults import KNOWN_FAULT, known_fault
-from tests.unit.client.consumer.rig import A, B, committed, run, settings
-from tests.unit.client.consumer.run.rig import add, until
+from tests.unit.client.consumer.rig import A, B, committed
+from tests.unit.client.consumer.run.rig import add, block_loop, new_consumer, run, until
 from tools.replay.dead_letters import dead_letter_of
 
 
 def assigned(fake, *partitions, **more):
-    consumer = Consumer(settings(fake), **more)
+    consumer = new_consumer(fake, **more)
     consumer.assign(partitions or [A])
     return consumer
 
@@ -177,7 +178,6 @@ def test_the_end_drops_queued_records_and_waits_for_the_running_handler(end):
     run(scenario)
 
 
-@pytest.mark.long
 def test_a_handler_that_never_ends_is_reported_while_the_member_stays_in_its_group(caplog):
     async def scenario(fake):
         async def handle(record):
@@ -187,7 +187,7 @@ def test_a_handler_that_never_ends_is_reported_while_the_member_stays_in_its_gro
                 cancelled.append(record.offset)
 
         cancelled = []
-        async with Consumer(settings(fake, max_poll_interval_ms=400, acknowledgement_wait_ms=10)) as consumer:
+        async with new_consumer(fake, max_poll_interval_ms=400, acknowledgement_wait_ms=10) as consumer:
             consumer.subscribe("orders")
             task = asyncio.create_task(consumer.run(handle, concurrency=1))
             await until(lambda: "at offset 0: the handler has been running" in caplog.text)
@@ -216,18 +216,17 @@ def test_a_record_that_is_retried_for_longer_than_the_poll_interval_is_trouble()
     run(scenario)
 
 
-@pytest.mark.long
 def test_handlers_that_never_wait_leave_time_for_heartbeats():
     async def scenario(fake):
         async def handle(_record):
-            time.sleep(0.01)  # noqa: ASYNC251
+            block_loop(0.01)
             heartbeats.append(len(fake.requests_of(HEARTBEAT)))
             if len(heartbeats) == 80:
                 consumer.stop()
 
         heartbeats = []
         add(fake, [None] * 100)
-        async with Consumer(settings(fake, session_timeout_ms=10_000)) as consumer:
+        async with new_consumer(fake, session_timeout_ms=10_000) as consumer:
             consumer.subscribe("orders")
             await consumer.run(handle)
         assert len(set(heartbeats[10:])) > 2
@@ -276,7 +275,7 @@ def test_reading_pauses_at_the_limit_of_bytes_but_not_for_other_partitions():
 def test_a_contradiction_is_an_error_and_commits_no_record(given, arguments, error, text):
     async def scenario(fake):
         fake.add_topic("dead")
-        async with Consumer(settings(fake, **given)) as consumer:
+        async with new_consumer(fake, **given) as consumer:
             consumer.assign([A])
             with pytest.raises(error, match=text):
                 await consumer.run(**{"handler": ignore} | arguments)
@@ -299,7 +298,7 @@ def test_a_missing_dead_letter_topic_is_an_error_before_the_first_record(monkeyp
 
 def test_run_cannot_be_mixed_with_other_readers():
     async def scenario(fake):
-        async with Consumer(settings(fake)) as consumer:
+        async with new_consumer(fake) as consumer:
             with pytest.raises(ValueError, match="subscribe or assign"):
                 await consumer.run(ignore)
             consumer.assign([A])
@@ -325,7 +324,7 @@ def test_a_start_that_was_found_before_the_run_is_committed_before_the_first_rec
             consumer.stop()
 
         seen = []
-        async with Consumer(settings(fake, auto_offset_reset="latest")) as consumer:
+        async with new_consumer(fake, auto_offset_reset="latest") as consumer:
             consumer.assign([A])
             await consumer.position(A)
             add(fake, [b"k"])
@@ -337,7 +336,10 @@ def test_a_start_that_was_found_before_the_run_is_committed_before_the_first_rec
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 @pytest.mark.parametrize("has_handler", [False, True])
-def test_a_signal_stops_the_run_unless_the_program_handles_it(number, has_handler):
+def test_a_signal_stops_the_run_unless_the_program_handles_it(monkeypatch, number, has_handler):
+    # A signal stops a run only once in a process.
+    monkeypatch.setattr("client.signals._received", set())
+
     async def scenario(fake):
         async def handle(record):
             if record.offset == 0:
@@ -417,7 +419,7 @@ def test_a_consumer_that_nothing_polls_is_not_healthy(cause):
     release = asyncio.Event()
 
     async def scenario(fake):
-        async with Consumer(settings(fake) | {"max.poll.interval.ms": 100}) as consumer:
+        async with new_consumer(fake, max_poll_interval_ms=100) as consumer:
             if cause == "cancelled":
                 consumer.assign([A])
             else:
@@ -438,7 +440,7 @@ def test_a_consumer_that_nothing_polls_is_not_healthy(cause):
 
 def test_a_waiting_poll_and_a_consumer_with_nothing_to_read_are_healthy():
     async def scenario(fake):
-        async with Consumer(settings(fake) | {"max.poll.interval.ms": 100}) as consumer:
+        async with new_consumer(fake, max_poll_interval_ms=100) as consumer:
             await asyncio.sleep(0.11)
             assert consumer.trouble is None
             consumer.assign([A])
@@ -453,14 +455,13 @@ def test_a_waiting_poll_and_a_consumer_with_nothing_to_read_are_healthy():
     run(scenario)
 
 
-@pytest.mark.long
 def test_a_record_that_the_poll_of_a_subclass_leaves_out_is_reported():
     class Filtering(Consumer):
         async def poll(self, timeout_ms=0):
             return [record for record in await super().poll(timeout_ms) if record.offset != 1]
 
     async def scenario(fake):
-        async with Filtering(settings(fake) | {"max.poll.interval.ms": 100}) as consumer:
+        async with new_consumer(fake, Filtering, max_poll_interval_ms=100) as consumer:
             consumer.assign([A])
             task = asyncio.create_task(consumer.run(ignore))
             try:
@@ -468,6 +469,131 @@ def test_a_record_that_the_poll_of_a_subclass_leaves_out_is_reported():
             finally:
                 consumer.stop()
                 await task
+
+    run(scenario)
+
+
+#: Few heartbeats and fetches make many virtual seconds cheap.
+QUIET = {"heartbeat_interval_ms": 1000, "session_timeout_ms": 10_000, "fetch_max_wait_ms": 1000}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("end", ["stop", "rebalance", "close", "unsubscribe"])
+@pytest.mark.parametrize(
+    ("given", "is_finished"),
+    [({}, True), ({"max_poll_interval_ms": 19_000}, False), ({"acknowledgement_wait_ms": 5000}, False)],
+)
+def test_partitions_are_given_up_after_a_slow_handler_within_the_poll_interval(end, given, is_finished):
+    async def scenario(fake):
+        class Listener(RebalanceListener):
+            def on_partitions_revoked(self, _partitions):
+                events.append("revoked")
+
+        async def handle(record):
+            if record[:3] == (*A, 0) and not events:
+                events.append("started")
+                await asyncio.sleep(20)
+                events.append("finished")
+
+        events = []
+        fake.add_topic("other")
+        async with new_consumer(fake, **QUIET, **given) as consumer:
+            consumer.subscribe("orders", Listener())
+            task = asyncio.create_task(consumer.run(handle))
+            await until(lambda: events)
+            if end == "rebalance":
+                consumer.subscribe("other", Listener())
+                await until(lambda: "revoked" in events)
+            elif end != "stop":
+                await getattr(consumer, end)()
+            consumer.stop()
+            await task
+        assert events[:2] == ["started", "finished" if is_finished else "revoked"]
+        assert committed(fake) == is_finished
+
+    run(scenario)
+
+
+@pytest.mark.parametrize("runs_again", [False, True])
+@pytest.mark.parametrize("end", ["failure", "cancellation"])
+def test_a_run_that_has_ended_leaves_its_group_and_the_next_joins_again(caplog, end, runs_again):
+    async def scenario(fake):
+        async def handle(record):
+            if record[:3] == (*A, 1):
+                if end == "cancellation":
+                    task.cancel()
+                raise LookupError
+
+        async def finish(record):
+            if record[:3] == (*A, 2):
+                consumer.stop()
+
+        async with new_consumer(fake, **QUIET) as consumer:
+            consumer.subscribe("orders")
+            await asyncio.gather(task := asyncio.create_task(consumer.run(handle)), return_exceptions=True)
+            await asyncio.sleep(4)
+            assert len(fake.requests_of(LEAVE_GROUP)) == 1
+            assert "run() has" in str(consumer.trouble)
+            caplog.clear()
+            if runs_again:
+                await consumer.run(finish)
+        assert (committed(fake), caplog.messages) == (3 if runs_again else 1, [])
+
+    run(scenario)
+
+
+def test_a_run_that_is_restarted_at_once_keeps_its_partitions():
+    async def scenario(fake):
+        async def fail(_record):
+            raise LookupError
+
+        async with new_consumer(fake, **QUIET) as consumer:
+            consumer.subscribe("orders")
+            with pytest.raises(LookupError):
+                await consumer.run(fail, retries=0)
+            asyncio.get_running_loop().call_later(10, consumer.stop)
+            await consumer.run(ignore)
+            assert (fake.requests_of(LEAVE_GROUP), committed(fake)) == ([], 3)
+
+    run(scenario)
+
+
+def test_handlers_start_beside_a_task_with_slow_steps():
+    async def scenario(fake):
+        async def handle(record):
+            if record.offset == 2:
+                consumer.stop()
+
+        async with assigned(fake) as consumer:
+            task = asyncio.create_task(consumer.run(handle))
+            while not task.done():
+                block_loop(0.15)
+                await asyncio.sleep(0)
+        assert committed(fake) == 3
+
+    run(scenario)
+
+
+@pytest.mark.parametrize(
+    ("block_bytes", "codec"), [(10, CompressionType.GZIP), (100_000, CompressionType.ZSTD)], ids=["gzip", "only zstd"]
+)
+def test_the_dead_letter_of_a_large_compressed_record_is_compressed_again(block_bytes, codec):
+    async def scenario(fake):
+        async def handle(record):
+            if record.offset == 3:
+                raise LookupError
+            if record.offset == 4:
+                consumer.stop()
+
+        value = random.Random(0).randbytes(block_bytes) * (3_000_000 // block_bytes)
+        fake.topics["orders"].logs[0].append(build_batch([NewRecord(b"k", value, 1)], compression=codec))
+        add(fake, [b"k"])
+        dead = fake.add_topic("dead").logs[0]
+        async with assigned(fake) as consumer:
+            await consumer.run(handle, retries=0, dead_letter_topic="dead")
+        (request,) = fake.requests_of(produce.PRODUCE)
+        assert len(request.topic_data[0].partition_data[0].records) < 2**20
+        assert (dead.records(), committed(fake)) == ([(b"k", value)], 5)
 
     run(scenario)
 
@@ -482,7 +608,7 @@ def test_close_keeps_its_timeout_while_a_listener_hangs():
     entered, release, closed_in_time = asyncio.Event(), asyncio.Event(), []
 
     async def scenario(fake):
-        consumer = Consumer(settings(fake))
+        consumer = new_consumer(fake)
         consumer.subscribe("orders", Hanging())
         polling = asyncio.create_task(consumer.poll(10_000))
         await entered.wait()
