@@ -51,6 +51,8 @@ async def evict(target: Target, group: str, members: Sequence[str]) -> None:
 async def clear(target: Target, topics: Sequence[str]) -> None:
     async with _connected(target) as admin:
         for topic in topics:
+            await admin.topic_as_seen(topic)
+        for topic in topics:
             await admin.clear(topic)
             echo(f"cleared {topic}")
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from cli.repeated_options import warn_of_repeated_options
+from cli.dropped_options import refuse_dropped_options
 from cli.suggestions import check_command_exists, with_kcat_hint
 from cluster import PACKAGE_PREFIX
 
@@ -126,7 +126,7 @@ class LazyGroup(click.Group):
             check_command_exists(self, ctx, args)
         name, command, rest = super().resolve_command(ctx, args)
         if command is not None and not ctx.resilient_parsing:
-            warn_of_repeated_options(command, ctx, rest)
+            refuse_dropped_options(command, ctx, rest)
         return name, command, rest
 
     def invoke(self, ctx: click.Context) -> Any:

@@ -1,4 +1,4 @@
-"""Warns of the records that a change of settings would remove at once, and asks on a terminal."""
+"""Checks a change of settings, warns of the records that it would remove at once, and asks on a terminal."""
 
 import sys
 from collections.abc import Collection, Mapping
@@ -8,25 +8,32 @@ import click
 from cli import failures
 from cli.options import Target
 from cli.terminal import echo
-from client.admin.admin import AlterOperation, ConfigChange, ConfigResource
+from client.admin.admin import ConfigResource
+from tools.changes.settings import check_settings, config_changes
 from tools.reports.removals import RemovalAdmin
 
 
 def confirm_removals(
     target: Target, resource: ConfigResource, values: Mapping[str, str], unset: Collection[str], *, yes: bool
 ) -> None:
-    """Raises click.Abort if the user declines."""
-    changes = [ConfigChange(key, value) for key, value in values.items()]
-    changes += [ConfigChange(key, None, AlterOperation.DELETE) for key in unset]
-    warnings = []
+    """Raises click.ClickException for a change that is refused, and click.Abort if the user declines."""
+    changes = changed_values(values, unset)
 
-    async def find() -> None:
+    async def find() -> str:
         async with RemovalAdmin(target.config()) as admin:
             await admin.open(target.timeout_ms)
-            warnings.append(await admin.removal_warning(resource, changes))
+            await check_settings(admin, resource, changes)
+            return await admin.removal_warning(resource, config_changes(changes))
 
-    failures.run(find())
-    if warnings[0]:
-        echo(f"warning: {warnings[0]}", err=True)
+    if warning := failures.run(find()):
+        echo(f"warning: {warning}", err=True)
         if not yes and sys.stdin is not None and sys.stdin.isatty():
             click.confirm("Change the settings?", abort=True, err=True)
+
+
+def changed_values(values: Mapping[str, str], unset: Collection[str]) -> dict[str, str | None]:
+    """Return the values of --set, and None for each key of --unset. Raises click.UsageError."""
+    for key in unset:
+        if key in values:
+            raise click.UsageError(f"{key} cannot be both set and unset")
+    return {**values, **dict.fromkeys(unset)}

@@ -3,7 +3,7 @@
 import json
 import os
 import ssl
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -12,7 +12,8 @@ from client.security.tls import make_context
 from cluster.config.values import ConfigError
 from cluster.net.tls_client import https_context
 from cluster.security import jaas
-from tools.local_cluster import CLUSTER_FILE
+from tools.client_file import REGISTRY_AUTHORITY, REGISTRY_LOGIN, REGISTRY_LOGIN_SOURCE, REGISTRY_URL
+from tools.local_cluster import CLUSTER_FILE, is_stopped, restart_advice
 from tools.target import Target
 
 if TYPE_CHECKING:
@@ -43,6 +44,18 @@ class RegistryTarget:
     #: How to name a registry, where the option and the environment do not apply.
     advice: str = ""
 
+    def with_file_settings(self) -> "RegistryTarget":
+        """Return the registry that the target's file of client settings names, with the file's login and CA."""
+        settings = self.target.file_settings
+        authority = settings.get(REGISTRY_AUTHORITY)
+        return replace(
+            self,
+            url=settings.get(REGISTRY_URL) or self.url,
+            login=settings.get(REGISTRY_LOGIN) or self.login,
+            takes_cluster_login=settings.get(REGISTRY_LOGIN_SOURCE) == "SASL_INHERIT",
+            authority_file=self.authority_file or (Path(authority) if authority else None),
+        )
+
     def address(self) -> str | None:
         return self.url or self._local_url()
 
@@ -51,14 +64,20 @@ class RegistryTarget:
         return self.url is not None and ("@" in self.url or bool(self._own_login()))
 
     def open(self) -> "SchemaRegistry":
-        """Return a client, which has not connected yet. Raises ConfigError, also if no registry is known."""
-        from client.schemas.registry import SchemaRegistry
+        """Return a client, which has not connected yet.
+
+        Raises ConfigError, also if no registry is known, and SchemaRegistryError if its local cluster is stopped.
+        """
+        from client.schemas.registry import SchemaRegistry, SchemaRegistryError
 
         url = self.address()
         if url is None:
             local = " or the --dir of a local cluster" if self.directory is None else ""
             advice = self.advice or f"pass --registry URL{local}, or set {URL_VARIABLE}"
             raise ConfigError(f"no schema registry is known -> {advice}")
+        if self.url is None and self.directory is not None and is_stopped(self.directory):
+            # The registry of another local cluster may listen on the port.
+            raise SchemaRegistryError(f"the cluster in {self.directory} is stopped -> {restart_advice(self.directory)}")
         username, password, tls = None, "", None
         # Only the cluster's own registry gets the cluster's password.
         if url.startswith("https:") and (self.takes_cluster_login or url == self._local_url()):
@@ -71,6 +90,15 @@ class RegistryTarget:
             except OSError as error:
                 raise ConfigError(f"{self.authority_file} is not a readable PEM file: {error.strerror}") from None
         return SchemaRegistry(url, username=username, password=password, tls=tls, timeout_ms=self.target.timeout_ms)
+
+    def cluster_id(self) -> str | None:
+        """Return the id of the registry's Kafka cluster, or None if the registry does not tell. Raises ConfigError."""
+        from client.schemas.registry import SchemaRegistryError
+
+        try:
+            return str(self.open()._call("GET", "/v1/metadata/id", dict)["scope"]["clusters"]["kafka-cluster"])
+        except (SchemaRegistryError, KeyError, TypeError):
+            return None
 
     def _own_login(self) -> str:
         return os.environ.get(LOGIN_VARIABLE, "") if self.login is None else self.login

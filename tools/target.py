@@ -1,7 +1,7 @@
 """The cluster that a command or the console connects to, and the client settings for it."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from client.config import CLIENT_KEYS
@@ -25,6 +25,10 @@ class Target:
     #: True if the user passed --timeout.
     is_timeout_given: bool = False
 
+    def with_options(self, settings: Mapping[str, str]) -> "Target":
+        """Return the target with the settings of a command's own options, which override -X and the file."""
+        return replace(self, settings=self.settings | dict(settings))
+
     def config(
         self, keys: Mapping[str, Key] | None = None, /, **settings: str | int | bool
     ) -> dict[str, str | int | bool]:
@@ -39,3 +43,9 @@ class Target:
         known = {**CLIENT_KEYS, **(keys or {})}
         from_file = {name: value for name, value in self.file_settings.items() if name in known}
         return defaults | command_defaults | from_file | self.settings | {"bootstrap.servers": self.bootstrap_servers}
+
+
+def share_a_server(one: str, other: str) -> bool:
+    """Return whether two comma lists of servers have an address in common."""
+    first, second = ({it.strip().replace("localhost", "127.0.0.1") for it in each.split(",")} for each in (one, other))
+    return bool(first & second - {""})

@@ -35,19 +35,17 @@ def _pattern(*choices: str, help: str) -> Callable[[F], F]:
     )
 
 
+def _filter_pattern(default: str) -> Callable[[F], F]:
+    meaning = f"match: also prefixed and '*' entries that cover the names.  [default: {default}]"
+    return _pattern("any", "match", "literal", "prefixed", help=meaning)
+
+
 _OPERATION: Final = click.option(
     "--operation",
     "operations",
     multiple=True,
     metavar="NAME",
     help="read, write, describe, ..., all. May be repeated.",
-)
-_FILTER_PATTERN: Final = _pattern(
-    "any",
-    "match",
-    "literal",
-    "prefixed",
-    help="match: also prefixed and '*' entries that cover the names.  [default: any]",
 )
 _PRODUCER: Final = click.option("--producer", is_flag=True, help="The operations needed to write to --topic.")
 _CONSUMER: Final = click.option("--consumer", is_flag=True, help="The operations needed to read --topic as --group.")
@@ -98,7 +96,7 @@ def add(style: str, target: Target, **options: Any) -> None:
 @click.option("--principal", "principals", multiple=True, metavar="USER", help="Only entries for this user.")
 @_OPERATION
 @_options(*_RESOURCES)
-@_FILTER_PATTERN
+@_filter_pattern("any")
 @format_option("table", "json", "kafka")
 @target_options
 def list_entries(style: str, target: Target, **options: Any) -> None:
@@ -127,9 +125,13 @@ def list_entries(style: str, target: Target, **options: Any) -> None:
 @_CONSUMER
 @_OPERATION
 @_options(*_RESOURCES)
-@_FILTER_PATTERN
-@click.option("--allow-host", "allowed_hosts", multiple=True, metavar="ADDRESS", help="Allow entries for this host.")
-@click.option("--deny-host", "denied_hosts", multiple=True, metavar="ADDRESS", help="Deny entries for this host.")
+@_filter_pattern("literal for a named resource, else any")
+@click.option(
+    "--allow-host", "allowed_hosts", multiple=True, metavar="ADDRESS", help="With --allow-principal: only this host."
+)
+@click.option(
+    "--deny-host", "denied_hosts", multiple=True, metavar="ADDRESS", help="With --deny-principal: only this host."
+)
 @click.option("--dry-run", is_flag=True, help="List the matching entries without removing them.")
 @click.option("--force", is_flag=True, hidden=True, expose_value=False, help="Ignored: there is no prompt.")
 @format_option("table", "json", "kafka")
@@ -142,15 +144,12 @@ def remove(dry_run: bool, style: str, target: Target, **options: Any) -> None:
       blumfeld acl remove --principal bob        all entries for bob
     """
     from cli.acl import run
-    from cluster.security.acls import AclFilter
-    from tools.security.acl_rules import RuleError, build_filters
+    from tools.security.acl_rules import RuleError, removal_filters
 
     try:
-        filters = build_filters(run.rules(**options))
+        filters = removal_filters(run.rules(**options))
     except RuleError as error:
         raise click.UsageError(str(error)) from None
-    if filters == [AclFilter()]:
-        raise click.UsageError("specify the entries to remove: --principal alice, or --topic orders")
     failures.run(run.remove(target, filters, style, dry_run=dry_run))
 
 

@@ -90,7 +90,7 @@ def _unmatched_names(filters: Sequence[AclFilter], matches: set[Acl]) -> list[st
     used = [each for each in filters if any(map(each.matches, matches))]
 
     def names(some: Sequence[AclFilter]) -> set[str]:
-        return {name for each in some for name in (each.principal, each.resource_name) if name is not None}
+        return {name for each in some for name in (each.principal, each.resource_name, each.host) if name is not None}
 
     return sorted(map(one_line, names(filters) - names(used)))
 

@@ -17,8 +17,6 @@ _DEFAULT_NAME: Final = "default"
 #: A name is part of an address.
 _NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,39}")
 _SERVERS: Final = re.compile(r"[^/]+:\d+")
-#: The keys of Confluent's clients for the registry's address, login and certificate authority.
-_REGISTRY_KEYS: Final = ("schema.registry.url", "basic.auth.user.info", "schema.registry.ssl.ca.location")
 
 
 def read_clusters(
@@ -53,16 +51,13 @@ def _read_source(source: str, timeout_ms: int) -> RegistryTarget:
     elif path.is_dir():
         servers, settings, directory = read_bootstrap_servers(path), read_local_client_file(path), path.absolute()
     else:
-        settings = read_client_file(path, "--cluster", _REGISTRY_KEYS)
+        settings = read_client_file(path, "--cluster")
         if not (servers := settings.get("bootstrap.servers", "")):
             problem = f"{path} names no brokers -> add a line bootstrap.servers=HOST:PORT"
             raise click.BadParameter(problem, param_hint="--cluster")
-    url, login, authority = (settings.pop(key, "") for key in _REGISTRY_KEYS)
     return RegistryTarget(
         target=Target(bootstrap_servers=servers, timeout_ms=timeout_ms, settings={}, file_settings=settings),
         directory=directory,
-        url=url or None,
-        login=login,
-        authority_file=Path(authority) if authority else None,
+        login="",
         advice="give --cluster a properties file with schema.registry.url",
-    )
+    ).with_file_settings()

@@ -5,7 +5,7 @@ from typing import Final
 import click
 
 from cli import failures
-from cli.options import HELP_OPTIONS, Target, format_option, in_doubt_option, parse_assignments, target_options
+from cli.options import HELP_OPTIONS, Target, format_option, in_doubt_option, parse_settings, target_options
 
 _STATES: Final = (
     "Stable",
@@ -67,7 +67,7 @@ def lag(names: tuple[str, ...], style: str, target: Target) -> None:
 
     \b
       blumfeld group lag billing
-      blumfeld group lag billing --format json | jq .total_lag
+      blumfeld group lag billing --format json | jq '.[0].total_lag'
     """
     from cli.group import run
 
@@ -121,7 +121,7 @@ def seek(name: str, where: str, topics: tuple[str, ...], share: bool, dry_run: b
     "--set",
     "changes",
     multiple=True,
-    callback=parse_assignments,
+    callback=parse_settings,
     metavar="KEY=VALUE",
     help="Set a group key; may be repeated.",
 )

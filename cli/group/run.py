@@ -8,20 +8,20 @@ from cli.group import view as group_view
 from cli.group.dead_letters import TOPIC_KEY, dead_letter_obstacle
 from cli.group.share_view import format_share_group, share_group_json
 from cli.options import Target
-from cli.output import as_json, count, table
+from cli.output import as_json, table
+from cli.removals import changed_values
 from cli.terminal import echo, shell_word
-from client.admin.admin import Admin, AlterOperation, ConfigChange, ConfigResource, ResourceType
-from client.admin.group_offsets import group_offsets, set_group_offsets
+from client.admin.admin import Admin, ConfigResource, ResourceType
 from client.admin.groups import GroupDescription
 from client.admin.health import offline_coordinators_warning, use_current_broker
-from client.consumer.consumer import Consumer
 from client.errors import failure
 from cluster.diagnostics.printable import one_line
 from cluster.errors import ErrorCode, KafkaError
 from cluster.host.clock import SystemClock
-from cluster.ids import TopicPartition
 from cluster.metadata.topic_names import CONSUMER_OFFSETS
-from tools.offset_search import offsets_at
+from tools.changes.group_offsets import apply_moves, plan_moves
+from tools.changes.offset_moves import describe_effect
+from tools.changes.settings import check_settings, config_changes
 from tools.positions import Position
 from tools.reports.group_lags import read_lag
 from tools.reports.time_lag import oldest_unread_ages
@@ -60,10 +60,10 @@ async def _description_view(admin: Admin, group: GroupDescription, style: str) -
         return await _share_view(admin, group, style, with_members=True)
     found = await read_lag(admin, group)
     if style == "json":
-        return group_view.group_json(group, found.lags, found.left_out)
+        return group_view.group_json(group, found.lags, found.left_out) | {"total_lag_max": found.total_max}
     if style == "kafka":
         return group_view.format_kafka_description(group, found.lags)
-    return group_view.format_description(group, found.lags, SystemClock().wall_ms(), found.left_out)
+    return group_view.format_description(group, found.lags, SystemClock().wall_ms(), found.left_out, found.total_max)
 
 
 async def lag(target: Target, names: Sequence[str], style: str) -> None:
@@ -79,15 +79,18 @@ async def _lag_view(target: Target, admin: Admin, group: GroupDescription, style
     if group.type == "share":
         return await _share_view(admin, group, style, with_members=False)
     found = await read_lag(admin, group)
-    view = group_view.LagView(group, found.lags, await oldest_unread_ages(target.config(), found.lags), found.left_out)
+    ages = await oldest_unread_ages(target.config(), found.lags)
+    view = group_view.LagView(group, found.lags, ages, found.left_out, found.total_max)
     return group_view.lag_json(view) if style == "json" else group_view.format_lag(view, wide=style == "wide")
 
 
 async def _share_view(admin: Admin, group: GroupDescription, style: str, *, with_members: bool) -> object:
     found = await read_lag(admin, group)
     if style == "json":
-        return share_group_json(group, found.progress, found.left_out)
-    return format_share_group(group, found.progress, with_members=with_members, left_out=found.left_out)
+        return share_group_json(group, found.progress, found.left_out) | {"total_lag_max": found.total_max}
+    return format_share_group(
+        group, found.progress, with_members=with_members, left_out=found.left_out, lag_max=found.total_max
+    )
 
 
 def _echo_views(views: Sequence[object], style: str) -> None:
@@ -103,9 +106,9 @@ async def config(target: Target, name: str, changes: Mapping[str, str], resets: 
     resource = ConfigResource(ResourceType.GROUP, name)
     async with open_admin(target) as admin:
         if changes or resets:
-            alterations = [ConfigChange(key, value) for key, value in changes.items()]
-            alterations += [ConfigChange(key, None, AlterOperation.DELETE) for key in resets]
-            await admin.alter_configs(resource, alterations)
+            values = changed_values(changes, resets)
+            await check_settings(admin, resource, values)
+            await admin.alter_configs(resource, config_changes(values))
             echo(one_line(f"changed {name}: {', '.join([*changes, *resets])}"))
             if (topic := changes.get(TOPIC_KEY)) and (obstacle := await dead_letter_obstacle(admin, topic)):
                 echo(one_line(f"warning: {topic} will get no dead letters: {obstacle}"), err=True)
@@ -125,41 +128,24 @@ async def seek(
     dry_run: bool,
     share: bool = False,
 ) -> None:
-    config = target.config(allow_auto_create_topics=False, auto_offset_reset="none", isolation_level="read_uncommitted")
-    async with Admin(target.config()) as admin, Consumer(config) as consumer:
-        await admin.open(target.timeout_ms)
-        described = (await admin.describe_groups([name]))[name]
-        if isinstance(described, GroupDescription):
-            share = share or described.type == "share"
-        committed = await group_offsets(admin, name, share=share)
-        partitions = await _selected_partitions(consumer, topics) if topics else sorted(committed)
-        if not partitions:
+    async with open_admin(target) as admin:
+        plan = await plan_moves(admin, target.config(), name, topics, position, creates_share_group=share)
+        if not plan.moves:
             raise CommandFailed(
                 f"{name} has no committed offsets -> specify the topics: "
                 f"blumfeld group seek {shell_word(name)} --to ... -t orders",
                 exit_code_of(failure(ErrorCode.GROUP_ID_NOT_FOUND)),
             )
-        ends = await consumer.end_offsets(partitions)
-        new_offsets = await offsets_at(consumer, position, ends)
-        errors: dict[TopicPartition, KafkaError | None] = {}
-        if not dry_run:
-            if isinstance(described, GroupDescription) and described.members:
-                raise failure(
-                    ErrorCode.NON_EMPTY_GROUP,
-                    name,
-                    f"the group has {count(len(described.members), 'member')}, which would keep the old position",
-                )
-            errors = await set_group_offsets(admin, name, new_offsets, share=share)
-    echo(
-        group_view.format_offset_changes(
-            committed, new_offsets, {each for each, error in errors.items() if error is not None}
-        )
-    )
-    if not committed:
+        errors = {} if dry_run else await apply_moves(admin, plan)
+    moved = [each for each in plan.moves if each.partition not in errors]
+    echo(group_view.format_moves(moved))
+    if moved:
+        echo(describe_effect(moved), err=True)
+    if not plan.has_offsets:
         echo(f"warning: the group {one_line(name)} had no offsets -> if it is not new, check its name", err=True)
     if dry_run:
         echo("nothing was changed (--dry-run)", err=True)
-    fail_on_errors([error for error in errors.values() if error is not None])
+    fail_on_errors(list(errors.values()))
 
 
 async def delete(target: Target, names: Sequence[str]) -> None:
@@ -179,17 +165,3 @@ async def _describe_all(admin: Admin, names: Sequence[str]) -> tuple[list[GroupD
         else:
             descriptions.append(result)
     return descriptions, errors
-
-
-async def _selected_partitions(
-    consumer: Consumer, topics: Sequence[tuple[str, tuple[int, ...]]]
-) -> list[TopicPartition]:
-    """Expand the selection into partitions. Raises KafkaError for an unknown topic or partition."""
-    selected = []
-    for topic, numbers in topics:
-        existing = (await consumer.partitions_for(topic)).partitions
-        for number in numbers:
-            if number not in existing:
-                raise failure(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"{topic}/{number}")
-        selected += [TopicPartition(topic, number) for number in numbers or existing]
-    return selected

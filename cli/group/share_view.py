@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Sequence
 
-from cli.group.view import format_members
+from cli.group.view import format_lag_range, format_members
 from cli.output import table
 from client.admin.groups import GroupDescription
 from client.admin.share_groups import ShareProgress
@@ -18,9 +18,13 @@ def format_share_group(
     *,
     with_members: bool,
     left_out: Collection[TopicPartition] = (),
+    lag_max: int | None = None,
 ) -> str:
     sums = totals(progress)
-    counts = "  ".join(f"{name.replace('_', ' ')} {_number(total)}" for name, total in sums.items())
+    texts = {name: _number(total) for name, total in sums.items()}
+    if lag_max is not None:
+        texts["lag"] = format_lag_range(sums["lag"] or 0, lag_max)
+    counts = "  ".join(f"{name.replace('_', ' ')} {text}" for name, text in texts.items())
     if is_partial(progress, left_out) and sums["lag"] is not None:
         counts += " (partial)"
     parts = [

@@ -8,7 +8,7 @@ from cli.connection import open_admin
 from cli.options import Target
 from cli.output import as_json, table
 from cli.terminal import echo
-from tools.security.quotas import QuotaError, entity_text, parse_limit, quota_name
+from tools.security.quotas import QuotaError, check_entity, entity_text, parse_limit, quota_name
 
 
 def parse_limits(limits: Sequence[str], removals: Sequence[str]) -> dict[str, float | None]:
@@ -19,6 +19,8 @@ def parse_limits(limits: Sequence[str], removals: Sequence[str]) -> dict[str, fl
             name, equals, value = text.partition("=")
             if not equals:
                 raise click.UsageError(f"{text!r} is not NAME=VALUE, such as producer_byte_rate=1M")
+            if quota_name(name) in changes:
+                raise click.UsageError(f"{name} is given twice")
             changes[quota_name(name)] = parse_limit(quota_name(name), value)
         for name in removals:
             if quota_name(name) in changes:
@@ -32,6 +34,7 @@ def parse_limits(limits: Sequence[str], removals: Sequence[str]) -> dict[str, fl
 async def set_quota(
     target: Target, entity: Mapping[str, str | None], limits: Mapping[str, float | None], *, dry_run: bool
 ) -> None:
+    check_entity(entity, limits)
     async with open_admin(target) as admin:
         await admin.alter_client_quotas(entity, limits, validate_only=dry_run)
     summary = ", ".join(f"{name} unset" if value is None else f"{name}={value:.15g}" for name, value in limits.items())

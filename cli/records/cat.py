@@ -9,7 +9,7 @@ from typing import IO, Final
 import click
 
 from cli import failures
-from cli.options import HELP_OPTIONS, Target, target_options
+from cli.options import HELP_OPTIONS, Target, given_settings, target_options
 
 _SINCE: Final = re.compile(r"s@(\d+)")
 _UNTIL: Final = re.compile(r"e@(\d+)")
@@ -95,6 +95,8 @@ def cat(
     """
     if produce_mode + consume_mode + list_mode + query_mode + (group is not None) > 1:
         raise click.UsageError("-P, -C, -L, -Q and -G are different modes; choose one of them")
+    if len(set(topics)) > 1 and not query_mode:
+        raise click.UsageError("-t takes one topic, except with -Q")
     if timeout_s is not None:
         target = replace(target, timeout_ms=timeout_s * 1000)
     if list_mode:
@@ -112,6 +114,8 @@ def cat(
         if by_line and len(names) == 2 and Path(names[0]).is_file() and not Path(names[1]).is_file():
             names = names[::-1]
         files, names = names[1:], names[:1]
+    if topics and names:
+        raise click.UsageError("name the topic either with -t or as an argument")
     topic_names = names if group is not None and names else (topics[-1:] or names)
     if not topic_names or (len(topic_names) > 1 and group is None):
         raise click.UsageError("specify a topic: -t TOPIC")
@@ -147,13 +151,8 @@ def cat(
             )
         except FormatError as error:
             raise click.BadParameter(str(error), param_hint="-D or -K") from None
-        if (key_delimiter or key) and not (quiet or partitions or "partitioner" in target.settings):
-            click.echo(
-                "warning: keys are hashed as in Java's client, not as in kcat -> for kcat's partitions, add "
-                "-X partitioner=consistent_random; to keep Java's, -X partitioner=murmur2_random",
-                err=True,
-            )
-        settings = {"compression.type": compression}
+        target = target.with_options(given_settings(compression="compression.type"))
+        settings = {"partitioner": "consistent_random"}
         failures.run(run_produce.produce(target, line_format, record_input, settings, create_topic=True, quiet=quiet))
         return
     from cli.records.consume import start
@@ -180,7 +179,6 @@ def cat(
         exit_at_end=exit_at_end or until is not None,
         template=template,
         as_json=as_json,
-        committed=False,
         quiet=quiet,
         like_kcat=True,
         shows_nulls=nulls,

@@ -64,7 +64,11 @@ if TYPE_CHECKING:
 @click.option("--json", "as_json", is_flag=True, help="A line of JSON for each record.")
 @click.option("--csv", "as_csv", is_flag=True, help="A header, and a row of CSV for each record.")
 @click.option("--columns", metavar="PATH,...", help="With --csv: these fields instead of the whole value.")
-@click.option("--committed", is_flag=True, help="Skip records of open and aborted transactions.")
+@click.option(
+    "--committed/--uncommitted",
+    default=None,
+    help="Skip the records of open and aborted transactions, or print them too.  [default: committed]",
+)
 @click.option(
     "--decode/--raw",
     default=None,
@@ -100,7 +104,7 @@ def consume(
     as_json: bool,
     as_csv: bool,
     columns: str | None,
-    committed: bool,
+    committed: bool | None,
     decode: bool | None,
     key_as: str,
     value_as: str,
@@ -133,6 +137,8 @@ def consume(
     is_summary = latest or count_by is not None
     if is_summary and (group is not None or share is not None or limit is not None):
         raise click.UsageError("--latest and --count-by read to the end, and commit nothing -> omit -g, --share and -n")
+    if latest and committed is False:
+        raise click.UsageError("--latest shows only committed records -> omit --uncommitted")
     if share is not None and (len(set(topics)) > 1 or as_csv):
         raise click.UsageError("--share takes one topic, and does not print CSV")
     if columns is not None and (not as_csv or count_by is not None):
@@ -150,7 +156,7 @@ def consume(
         raise click.BadParameter(f"{within!r} is not a duration: use 500ms, 2s, 10m, 1h", param_hint="--within")
     if share is not None and (group is not None or partitions):
         raise click.UsageError("--share cannot be combined with --group or -p")
-    if share is not None and (begin is not None or tail is not None or committed):
+    if share is not None and (begin is not None or tail is not None or committed is not None):
         raise click.UsageError(
             "a share group decides where its members start and what they see -> blumfeld group config "
             f"{shell_word(share)} --set share.auto.offset.reset=earliest --set share.isolation.level=read_committed"
@@ -170,8 +176,11 @@ def consume(
             printed_as_stored = [field for field, each in chosen.items() if each == "auto"]
             decode = not wanted.is_empty
     decodings = {field: "text" if each == "auto" and not decode else each for field, each in chosen.items()}
+    options = {} if committed is None else {"isolation.level": "read_committed" if committed else "read_uncommitted"}
+    if group is not None and begin is not None:
+        options["auto.offset.reset"] = "earliest" if begin in ("beginning", "earliest") else "latest"
     start(
-        registry.target,
+        registry.target.with_options(options),
         *dict.fromkeys(topics),
         begin=f"-{tail}" if tail is not None else begin or ("beginning" if until is not None or is_summary else "end"),
         partitions=partitions,
@@ -184,7 +193,6 @@ def consume(
         wanted=None if wanted.is_empty else wanted,
         template=template,
         as_json=as_json,
-        committed=committed or is_summary,
         quiet=quiet,
         registry=registry,
         decodings=decodings,
@@ -208,7 +216,6 @@ def start(
     exit_at_end: bool,
     template: str | None,
     as_json: bool,
-    committed: bool,
     quiet: bool,
     share: str | None = None,
     until: str | None = None,
@@ -285,7 +292,14 @@ def start(
     if registry is not None and decodings and set(decodings.values()) != {"text"}:
         from cli.records.schemas import decoding
 
-        output = decoding(render, registry, decodings, wanted, printed_as_stored, needs_registry=needs_registry)
+        required = None
+        if isinstance(printer, CountPrinter):
+            required = printer.columns.parts
+        elif csv_columns is not None or (as_json and exit_at_end):
+            required = {"key", "value"}.difference(printed_as_stored)
+        output = decoding(
+            render, registry, decodings, wanted, printed_as_stored, needs_registry=needs_registry, required=required
+        )
     if registry is not None and registry.is_default and "value" in printed_as_stored and not quiet:
         output = _with_decoding_hint(output)
     if share is not None:
@@ -294,6 +308,8 @@ def start(
         (topic,) = topics
         failures.run(run_share.consume(target, topic, share, output, limit=limit, exit_at_end=exit_at_end, quiet=quiet))
         return
+    if group is not None:
+        target = target.with_options({"group.id": group})
     options = run_consume.ConsumeOptions(
         topics=topics,
         position=position,
@@ -302,7 +318,6 @@ def start(
         partitions=tuple(dict.fromkeys(partitions)),
         limit=limit,
         exit_at_end=exit_at_end,
-        committed=committed,
         group=group,
         filters_times=not like_kcat,
     )

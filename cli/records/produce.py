@@ -6,9 +6,10 @@ import click
 from click.core import ParameterSource
 
 from cli import failures
-from cli.options import HELP_OPTIONS, parse_assignments, target_options
+from cli.options import HELP_OPTIONS, given_settings, parse_assignments, target_options
 from cli.schema.options import registry_options
 from tools.files.formats import FORMATS, FORMATS_OF, HEAD_BYTES, format_of
+from tools.files.text import TextDecoder
 from tools.registry_target import RegistryTarget
 
 
@@ -18,9 +19,9 @@ def _with_tab(ctx: click.Context, param: click.Parameter, value: str | None) -> 
 
 def _check_encoding(ctx: click.Context, param: click.Parameter, value: str | None) -> str | None:
     try:
-        "a".encode(value or "utf-8")
-    except (LookupError, ValueError):
-        raise click.BadParameter(f"{value!r} is not an encoding such as cp1252 or utf-16-le") from None
+        TextDecoder(value)
+    except ValueError as error:
+        raise click.BadParameter(str(error)) from None
     return value
 
 
@@ -42,7 +43,7 @@ def _check_encoding(ctx: click.Context, param: click.Parameter, value: str | Non
 )
 @click.option("--delimiter", callback=_with_tab, metavar="CHAR", help="csv: the delimiter.  [default: the header's]")
 @click.option("--skip-lines", type=click.IntRange(min=0), default=0, metavar="N", help="csv: lines above the header.")
-@click.option("--encoding", callback=_check_encoding, metavar="NAME", help="Of JSON or CSV.  [default: UTF-8, UTF-16]")
+@click.option("--encoding", callback=_check_encoding, metavar="NAME", help="Such as cp1252, utf-16.  [default: UTF-8]")
 @click.option("--rate", type=click.FloatRange(min=0.001), metavar="N", help="Send at most N records a second.")
 @click.option(
     "-k",
@@ -131,7 +132,7 @@ def produce(
     """Send every line of the standard input as a record, and report how many were acknowledged.
 
     Nothing is lost silently: the command succeeds only when every record was acknowledged as --acks requires. It stops
-    at the first failure.
+    at the first failure. A --file is read once before, so that a bad line sends nothing.
 
     \b
       echo hello | blumfeld produce orders
@@ -143,25 +144,25 @@ def produce(
       blumfeld produce bills --file bills.txt --transactional-id billing-1         all of the file, or nothing
     """
     from cli.records import run_produce
-    from cli.records.standard_input import head_of
+    from cli.records.standard_input import head_of, is_regular_file
     from tools.files.documents import CsvSplitter, JsonSplitter
     from tools.files.input_records import record_converter
-    from tools.files.line_doubts import LineDoubts
+    from tools.files.line_checks import LineChecks
 
     given = [name for name in FORMATS_OF if click.get_current_context().params[name]]
-    doubts = None
+    is_named = click.get_current_context().get_parameter_source("source") is not ParameterSource.DEFAULT
+    file_name = str(getattr(source, "name", "<stdin>"))
+    is_regular, is_guessed = is_named and is_regular_file(source), style is None
     if style is None:
-        is_file = click.get_current_context().get_parameter_source("source") is not ParameterSource.DEFAULT
-        file_name = str(getattr(source, "name", ""))
-        style = format_of(file_name, given, head_of(source, HEAD_BYTES) if is_file else b"")
-        doubts = LineDoubts(file_name if is_file else None, has_keys=key_separator is not None)
+        try:
+            style = format_of(file_name, given, head_of(source, HEAD_BYTES) if is_regular else b"", encoding)
+        except ValueError as error:
+            raise failures.CommandFailed(f"{file_name}: {error}") from None
         if style != "lines" and not quiet:
             click.echo(f"reading the file as --format {style}", err=True)
     for name in given:
         if style not in FORMATS_OF[name]:
             raise click.UsageError(f"--{name.replace('_', '-')} is for --format {' or '.join(FORMATS_OF[name])}")
-    if delimiter is not None and (len(delimiter) != 1 or delimiter in '"\r\n'):
-        raise click.UsageError("--delimiter needs one character, other than a quotation mark or a line break")
     if keep_partitions and partition is not None:
         raise click.UsageError("--keep-partitions and -p cannot be combined")
     if key is not None and key_separator is not None:
@@ -195,30 +196,40 @@ def produce(
         key_encoder=key_encoder,
         value_encoder=value_encoder,
     )
-    settings = {"acks": acks, "compression.type": compression}
-    if transactional_id is not None:
-        settings["transactional.id"] = transactional_id
-    documents = None
-    if style != "lines":
-        encoded = [field for field, is_encoded in (("key", encode_key), ("value", encode)) if is_encoded]
+    options = given_settings(acks="acks", compression="compression.type", transactional_id="transactional.id")
+    encoded = [field for field, is_encoded in (("key", encode_key), ("value", encode)) if is_encoded]
+
+    def new_input() -> run_produce.Input:
+        if style == "lines":
+            checks = LineChecks(
+                file_name if is_named else None,
+                is_guessed=is_guessed,
+                has_keys=key_separator is not None,
+                has_encoding=encoding is not None,
+            )
+            return run_produce.Input(source=source, records_per_second=rate, checks=checks, encoding=encoding)
+        try:
+            csv = CsvSplitter(delimiter, skip_lines, set(json_column), set_types) if style == "csv" else None
+        except ValueError as error:
+            raise click.UsageError(str(error)) from None
         documents = run_produce.DocumentFormat(
-            splitter=CsvSplitter(delimiter, skip_lines, set(json_column), set_types)
-            if style == "csv"
-            else JsonSplitter(array or None),
+            splitter=csv or JsonSplitter(array or None),
             to_record=record_converter(
                 is_export=style == "json", key_field=key_field, encoded=encoded, keeps_partition=keep_partitions
             ),
             encoding=encoding,
         )
-    record_input = run_produce.Input(source=source, documents=documents, records_per_second=rate, doubts=doubts)
+        return run_produce.Input(source=source, documents=documents, records_per_second=rate)
+
     failures.run(
         run_produce.produce(
-            registry.target,
+            registry.target.with_options(options),
             line_format,
-            record_input,
-            settings,
+            new_input(),
+            {},
             create_topic=create_topic,
             quiet=quiet,
             commit_every=commit_every,
+            rehearsal=new_input() if is_regular else None,
         )
     )

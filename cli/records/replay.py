@@ -31,6 +31,7 @@ def _position(ctx: click.Context, param: click.Parameter, value: str | None) -> 
 @click.option("--to", metavar="TOPIC", help="Copy the records to this topic.  [default: each dead letter's origin]")
 @click.option("--error", "errors", multiple=True, metavar="TEXT", help="Only dead letters whose error contains TEXT.")
 @click.option("--origin", metavar="TOPIC", help="Only dead letters from this topic.")
+@click.option("--group", metavar="GROUP", help="Only dead letters of this group or connector.")
 @click.option(
     "--from",
     "start",
@@ -55,6 +56,7 @@ def replay(
     to: str | None,
     errors: tuple[str, ...],
     origin: str | None,
+    group: str | None,
     start: Position,
     until: Position | None,
     partitions: tuple[int, ...],
@@ -91,6 +93,7 @@ def replay(
         decodings=(key_as, value_as),
         errors=errors,
         origin=origin,
+        group=group,
         in_doubt=in_doubt,
     )
     failures.run(run_replay.replay(registry, choice, pipe, sends=send))

@@ -44,11 +44,11 @@ class CountPrinter(Printer):
 
     def __init__(self, path: str, style: str) -> None:
         super().__init__()
-        self._columns, self._style, self._counts = Columns([path]), style, ValueCounts()
+        self.columns, self._style, self._counts = Columns([path]), style, ValueCounts()
 
     def render(self, record: ConsumerRecord) -> bytes:
         """Return the value after one byte, or nothing if the record lacks the path."""
-        (cell,) = self._columns.cells(record)
+        (cell,) = self.columns.cells(record)
         return b"" if cell is None else b"=" + cell.encode()
 
     def write(self, lines: Sequence[bytes]) -> None:
@@ -56,7 +56,7 @@ class CountPrinter(Printer):
             self._counts.add(line[1:].decode() if line else None)
 
     def finish(self) -> None:
-        rows, (path,) = self._counts.most_common(), self._columns.paths
+        rows, (path,) = self._counts.most_common(), self.columns.paths
         if self._style == "json":
             lines = [json.dumps({"value": value, "count": number}) + "\n" for value, number in rows]
         elif self._style == "csv":
@@ -66,7 +66,7 @@ class CountPrinter(Printer):
         echo("".join(lines), nl=False)
 
     def notes(self) -> list[str]:
-        return self._columns.notes() + self._counts.notes()
+        return self.columns.notes() + self._counts.notes()
 
 
 class Results:

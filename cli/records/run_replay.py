@@ -45,16 +45,18 @@ def _print_plan(run: Replay) -> None:
     assert run.scan is not None, "the survey has run"
     echo(run.scan.describe(), err=True)
     if groups := run.plan.groups:
+        has_groups = any(it.kind.group for it in groups)
         rows = [
             (
                 f"{it.waiting:,}",
                 f"{it.sent:,}",
                 it.kind.destination or "-",
+                *([it.kind.group or "-"] if has_groups else []),
                 "(other errors)" if it.kind.error is None else it.kind.error,
             )
             for it in groups
         ]
-        echo(table(("WAITING", "SENT", "TO", "ERROR"), rows))
+        echo(table(("WAITING", "SENT", "TO", *(["GROUP"] if has_groups else []), "ERROR"), rows))
     warn_of_plan(run)
 
 

@@ -24,7 +24,7 @@ async def consume(
             raise described
         if not exit_at_end and sys.stdout.isatty() and not quiet:
             echo(f"reading {topic}; end with Ctrl-C", err=True)
-        async with ShareConsumer(target.config(SHARE_CONSUMER_KEYS, group_id=group)) as consumer:
+        async with ShareConsumer(target.with_options({"group.id": group}).config(SHARE_CONSUMER_KEYS)) as consumer:
             consumer.subscribe(topic)
             printed = 0
             while limit is None or printed < limit:

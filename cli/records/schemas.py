@@ -14,6 +14,7 @@ from tools.registry_target import RegistryTarget
 from tools.reports.record_filter import RecordFilter
 from tools.search.decoding import may_have_schema_id
 from tools.search.selection import Selection
+from tools.search.undecoded import Problem, describe_failure, problem_of
 
 if TYPE_CHECKING:
     from tools.files.column_types import ColumnTypes
@@ -27,11 +28,13 @@ def decoding(
     printed_as_stored: Collection[str] = (),
     *,
     needs_registry: bool,
+    required: Collection[str] | None = None,
 ) -> FilteredRender:
     """Return `render` with the `decodings` of key and value. What cannot be decoded stays as it is, with one warning.
 
     With `needs_registry`, a failure of the registry ends the command instead. The fields in `printed_as_stored` are
-    decoded only for the filters.
+    decoded only for the filters. An export or a count has `required`: it ends if it cannot decode those fields of a
+    match, or a field that the filters read.
     """
     decoders = {}
     if fields := [field for field, chosen in decodings.items() if chosen in WITH_REGISTRY]:
@@ -40,7 +43,8 @@ def decoding(
     needs_id = set(decodings.values()) <= {"auto", "text"}
     render_stored = filtered(render, wanted)
     warned: set[str] = set()
-    problems: dict[str, str] = {}
+    problems: dict[str, Problem] = {}
+    filtered_fields = wanted.fields if isinstance(wanted, Selection) else ()
 
     def decoded(record: ConsumerRecord, field: str, data: bytes | None, origins: dict[str, Any]) -> bytes | None:
         try:
@@ -50,8 +54,8 @@ def decoding(
         except ValueError as error:
             if needs_registry and isinstance(error, RegistryUnavailable):
                 raise CommandFailed(f"records cannot be decoded: {error}; --raw prints them as stored") from None
-            problems[field] = str(error)
-            if field not in warned:
+            problems[field] = problem = problem_of(error, data or b"", decodings[field])
+            if field not in warned and (required is None or not problem.is_failure):
                 warned.add(field)
                 place = f"{record.topic}/{record.partition} at offset {record.offset}"
                 _warn(f"{field}s that cannot be decoded are printed as stored (see --{field}-as); {place}: {error}")
@@ -61,19 +65,27 @@ def decoding(
         origins[field] = result.origin()
         return result.text.encode()
 
+    def require(record: ConsumerRecord, fields: Collection[str]) -> None:
+        for field, problem in problems.items():
+            if required is not None and field in fields and problem.is_failure:
+                advice = f"for the stored bytes, add --raw or --{field}-as text"
+                raise CommandFailed(f"{describe_failure(record, field, problem)} -> {advice}")
+
     def render_decoded(record: ConsumerRecord) -> bytes | None:
         if needs_id and not may_have_schema_id(record):
             return render_stored(record)
         stored, key, value = record, record.key, record.value
         origins: dict[str, Any] = {}
+        problems.clear()
         record = record._replace(
             key=decoded(record, "key", key, origins), value=decoded(record, "value", value, origins)
         )
         if problems and isinstance(wanted, Selection):
             wanted.count_undecoded(problems)
-        problems.clear()
+        require(record, filtered_fields)
         if wanted is not None and not wanted.matches(record):
             return None
+        require(record, required or ())
         for field in printed_as_stored:
             record = record._replace(**{field: getattr(stored, field)})
             origins.pop(field, None)

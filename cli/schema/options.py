@@ -7,9 +7,13 @@ from typing import Any, TypeVar
 
 import click
 
+from cli.changes import may_change, refuse_or_warn
+from cli.options import SERVERS_VARIABLE, cluster_id_of, is_on_command_line
+from cluster.config.values import ConfigError
+from tools.client_file import REGISTRY_URL
 from tools.local_cluster import CLIENT_FILE_VARIABLE, DIRECTORY_VARIABLE, IS_DEFAULT_KEY, LOCAL_DIRECTORY_KEY
 from tools.registry_target import AUTHORITY_VARIABLE, URL_VARIABLE, RegistryTarget
-from tools.target import Target
+from tools.target import Target, share_a_server
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -18,23 +22,7 @@ def registry_options(command: F) -> F:
     """Decorate a command, below `target_options`. It receives `registry`, which holds the `target`."""
 
     def with_registry(*, target: Target, registry_url: str | None, registry_ca: Path | None, **kwargs: Any) -> Any:
-        context = click.get_current_context()
-        directory = context.meta.get(LOCAL_DIRECTORY_KEY)
-        from_environment = None if registry_url or context.params.get("directory") else os.environ.get(URL_VARIABLE)
-        of_secured_run: Mapping[str, str] = os.environ if CLIENT_FILE_VARIABLE in os.environ else {}
-        if from_environment and registry_ca is None and (authority := of_secured_run.get(AUTHORITY_VARIABLE)):
-            registry_ca = Path(authority)
-        # Under `blumfeld run --secure`, --dir selects the administrator instead of the user in the environment.
-        is_of_run = str(context.params.get("directory")) == of_secured_run.get(DIRECTORY_VARIABLE)
-        registry = RegistryTarget(
-            target=target,
-            directory=directory and directory.absolute(),
-            url=registry_url or from_environment,
-            is_from_environment=bool(from_environment),
-            is_default=IS_DEFAULT_KEY in context.meta and not (registry_url or from_environment),
-            authority_file=registry_ca,
-            login="" if is_of_run and not registry_url else None,
-        )
+        registry = _chosen_registry(target, registry_url, registry_ca)
         return command(registry=registry, **kwargs)
 
     with_registry.__name__, with_registry.__doc__ = command.__name__, command.__doc__
@@ -48,6 +36,62 @@ def registry_options(command: F) -> F:
         "--registry",
         "registry_url",
         metavar="URL",
-        help=f"The schema registry.  [env: {URL_VARIABLE}; default: that of the local cluster]",
+        help=f"The schema registry.  [default: that of --dir or -F, else {URL_VARIABLE}, else the local cluster's]",
     )(with_registry)
     return with_registry  # type: ignore[return-value]
+
+
+def _chosen_registry(target: Target, url: str | None, authority_file: Path | None) -> RegistryTarget:
+    """Raises click.ClickException."""
+    context = click.get_current_context()
+    directory, named_directory = context.meta.get(LOCAL_DIRECTORY_KEY), context.params.get("directory")
+    in_file, in_variable = target.file_settings.get(REGISTRY_URL), os.environ.get(URL_VARIABLE)
+    uses_file = bool(in_file) and (url == in_file if url else not named_directory)
+    from_environment = None if url or named_directory or uses_file else in_variable
+    of_secured_run: Mapping[str, str] = os.environ if CLIENT_FILE_VARIABLE in os.environ else {}
+    if from_environment and authority_file is None and (authority := of_secured_run.get(AUTHORITY_VARIABLE)):
+        authority_file = Path(authority)
+    # Under `blumfeld run --secure`, --dir selects the administrator instead of the user in the environment.
+    is_of_run = str(named_directory) == of_secured_run.get(DIRECTORY_VARIABLE)
+    overrules_variable = uses_file and not url and in_variable not in (None, "", in_file)
+    registry = RegistryTarget(
+        target=target,
+        directory=directory and directory.absolute(),
+        url=url or from_environment,
+        is_from_environment=bool(from_environment),
+        is_default=IS_DEFAULT_KEY in context.meta and not (url or from_environment or uses_file),
+        authority_file=authority_file,
+        login="" if overrules_variable or (is_of_run and not url) else None,
+    )
+    # The file's login is for the file's registry.
+    if uses_file or not in_file:
+        registry = registry.with_file_settings()
+    if overrules_variable:
+        conflict = f"{context.params['settings_file']} and {URL_VARIABLE} name different schema registries"
+        refuse_or_warn(conflict, "unset the variable to use the file's registry, or choose one with --registry")
+    if (uses_file and not url) or from_environment:
+        _check_cluster(registry, context)
+    return registry
+
+
+def _check_cluster(registry: RegistryTarget, context: click.Context) -> None:
+    """A `schema` command uses no broker, so named brokers say only whose registry is meant. Raises click.UsageError."""
+    target = registry.target
+    in_file = target.file_settings.get("bootstrap.servers", "") if context.params["settings_file"] else ""
+    is_schema_command = context.parent is not None and context.parent.command.name == "schema"
+    if not (is_schema_command and may_change(context) and (in_file or is_on_command_line(context))):
+        return
+    source, servers = context.params["settings_file"], in_file
+    if registry.is_from_environment:
+        source, servers = URL_VARIABLE, os.environ.get(SERVERS_VARIABLE, "")
+    elif not in_file:
+        return
+    if share_a_server(servers, target.bootstrap_servers):
+        return
+    try:
+        cluster_id = registry.cluster_id()
+    except ConfigError as error:
+        raise click.UsageError(str(error)) from None
+    if cluster_id is None or cluster_id != cluster_id_of(target):
+        conflict = f"the registry in {source} is not known to be that of {target.bootstrap_servers}"
+        refuse_or_warn(conflict, "name the registry with --registry")

@@ -24,6 +24,7 @@ from client.schemas.registry import (
     context_of,
 )
 from cluster.config.values import ConfigError
+from tools.names import check_name
 from tools.registry_target import LOGIN_VARIABLE, RegistryTarget
 
 _EXIT_CODES: Final = {401: EXIT_DENIED, 403: EXIT_DENIED, 404: EXIT_NOT_FOUND, 409: EXIT_VIOLATION, 422: EXIT_USAGE}
@@ -61,6 +62,7 @@ def with_references(
     registers: bool,
 ) -> SchemaText:
     """Return the schema of `file`. The files that it imports from `directories` are registered, or only looked up."""
+    check_name("subject", subject)
     schema, context = read_schema(file, schema_type), context_of(subject)
     given = {name: _reference(client, context, name, source) for name, source in references}
     if not directories:
@@ -205,6 +207,7 @@ def level(client: SchemaRegistry, subject: str, new: str | None) -> None:
         except SchemaRegistryError as error:
             if error.error_code != _UNKNOWN_SUBJECT:
                 raise
+            check_name("subject", subject)
             echo(f"{subject} has no versions yet", err=True)
     if new is not None:
         client.set_compatibility(subject, new)

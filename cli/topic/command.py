@@ -1,6 +1,7 @@
 """`blumfeld topic`: create, list, describe, alter, add-partitions, delete, delete-records, give-up, reassign."""
 
 import sys
+from collections.abc import Callable
 from typing import Final
 
 import click
@@ -10,27 +11,21 @@ from cli.options import (
     HELP_OPTIONS,
     Target,
     format_option,
-    parse_assignments,
+    parse_settings,
     partitions_option,
     target_options,
     throttle_option,
 )
+from cluster.config.values import ConfigError
+from tools.changes.state_topics import STATE_TOPICS, check_erasing, check_growing
 from tools.reports.config_units import without_units
 
-#: The topics that hold the state of the cluster or of its schema registry, and what deleting them costs.
-_INTERNAL: Final = {
-    "__consumer_offsets": "the offsets of all groups: they would be lost",
-    "__transaction_state": "the states of all transactions: they would be lost",
-    "__share_group_state": "the delivery state of all share groups: they would be lost",
-    "_schemas": "all schemas of the registry: they would be lost and their ids given to new schemas, so existing "
-    "records would be unreadable or decoded wrongly",
-}
 _CONFIG: Final = click.option(
     "--set",
     "--config",
     "configs",
     multiple=True,
-    callback=lambda *arguments: tuple(without_units(dict(parse_assignments(*arguments))).items()),
+    callback=lambda *arguments: tuple(without_units(dict(parse_settings(*arguments))).items()),
     metavar="KEY=VALUE",
     help="Set a topic key, also with a unit such as 7d or 10GiB; may be repeated.",
 )
@@ -182,8 +177,7 @@ def add_partitions(name: str, total: int, target: Target) -> None:
     """
     from cli.topic import run
 
-    if name in _INTERNAL:
-        raise click.UsageError(f"{name} is an internal topic: with more partitions, the state that it holds is lost")
+    _refuse(check_growing, name)
     failures.run(run.add_partitions(target, name, total))
 
 
@@ -199,7 +193,7 @@ def delete(names: tuple[str, ...], yes: bool, target: Target) -> None:
     """
     from cli.topic import run
 
-    loss = "; ".join(f"{name} holds {_INTERNAL[name]}" for name in names if name in _INTERNAL)
+    loss = "; ".join(f"{name} holds {STATE_TOPICS[name]}" for name in names if name in STATE_TOPICS)
     if loss and not yes:
         if not sys.stdin.isatty():
             raise click.UsageError(f"{loss}; pass --yes to confirm")
@@ -219,11 +213,17 @@ def clear(names: tuple[str, ...], target: Target) -> None:
     """
     from cli import for_tests
 
-    for name in names:
-        if name in _INTERNAL:
-            raise click.UsageError(f"{name} holds {_INTERNAL[name]}")
+    _refuse(check_erasing, *names)
     failures.run(for_tests.clear(target, names))
     _warn_of_lost_replays(names)
+
+
+def _refuse(check: Callable[[str], None], *names: str) -> None:
+    try:
+        for name in names:
+            check(name)
+    except ConfigError as error:
+        raise click.UsageError(str(error)) from None
 
 
 def _warn_of_lost_replays(names: tuple[str, ...]) -> None:
@@ -270,6 +270,7 @@ def delete_records(name: str, partitions: tuple[int, ...], before: str, target: 
     from cluster.host.clock import SystemClock
     from tools.positions import PositionError, parse_position
 
+    _refuse(check_erasing, name)
     try:
         position = parse_position(before, SystemClock().wall_ms())
     except PositionError as error:

@@ -11,12 +11,13 @@ from cli.terminal import echo
 from cli.transaction import view
 from client.admin.admin import Admin
 from client.admin.health import offline_coordinators_warning
-from client.admin.transactions import OPEN_STATES, TransactionDescription
+from client.admin.transactions import TransactionDescription
 from cluster.diagnostics.printable import one_line
 from cluster.errors import KafkaError
 from cluster.host.clock import SystemClock
 from cluster.ids import TopicPartition
 from cluster.metadata.topic_names import TRANSACTION_STATE
+from tools.changes import transactions as changes
 
 
 async def list_transactions(
@@ -25,6 +26,7 @@ async def list_transactions(
     async with open_admin(target) as admin:
         transactions = await admin.list_transactions(states=states, min_duration_ms=open_ms, pattern=pattern)
         warning = await offline_coordinators_warning(admin, TRANSACTION_STATE)
+        warning = warning or await changes.hidden_transactions_warning(admin)
     if warning:
         echo(f"warning: {warning}", err=True)
     if style == "json":
@@ -55,20 +57,12 @@ async def describe(target: Target, names: Sequence[str], style: str) -> None:
 
 async def abort(target: Target, names: Sequence[str]) -> None:
     async with open_admin(target) as admin:
-        # Describe first, because fencing an unknown id would create it.
         transactions, errors = await _describe_all(admin, names)
-        open_ids = [each.transactional_id for each in transactions if each.state in OPEN_STATES]
-        fenced = await admin.fence_producers(open_ids)
-    for each in transactions:
-        result = fenced.get(each.transactional_id)
-        if isinstance(result, KafkaError):
-            errors.append(result)
-        elif result is None:
-            echo(f"{one_line(each.transactional_id)} has no open transaction: {each.state}")
-        else:
-            # A commit that was already in progress completes despite the fencing.
-            outcome = "committed, as its producer had requested" if each.state == "PrepareCommit" else "aborted"
-            echo(f"{one_line(each.transactional_id)} is {outcome}; its producer is fenced")
+        for each in transactions:
+            try:
+                echo(await changes.abort(admin, each))
+            except KafkaError as error:
+                errors.append(error)
     fail_on_errors(errors)
 
 

@@ -87,7 +87,7 @@ def list_users(style: str, target: Target) -> None:
 def delete(names: tuple[str, ...], target: Target) -> None:
     """Delete users, so that they can no longer authenticate.
 
-    Their ACL entries and quotas are kept.
+    Their open connections keep working, and their ACL entries and quotas are kept.
 
     \b
       blumfeld user delete alice bob

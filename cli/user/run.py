@@ -11,12 +11,15 @@ from client.admin.users import ScramCredentialInfo
 from cluster.diagnostics.printable import one_line
 from cluster.errors import KafkaError
 from cluster.security.scram import ScramMechanism
+from tools.names import check_user_name
 from tools.security import users
 
 
 async def create(target: Target, name: str, password: str, mechanisms: Sequence[str], iterations: int) -> None:
     async with open_admin(target) as admin:
         existed = bool(await users.credentials_of(admin, name))
+        if not existed:
+            check_user_name(name)
         credentials = [
             ScramCredentialInfo(mechanism=ScramMechanism[each.upper().replace("-", "_")], iterations=iterations)
             for each in mechanisms

@@ -110,6 +110,10 @@ def _check_view(found: AccessCheck) -> dict[str, Any]:
         "left_out": one_line(access.left_out_text(found)),
         "cures": list(map(one_line, access.cures(found))),
         "entries": list(map(access.entry_as_json, access.curing_entries(found))),
+        "fixes": [
+            {"purpose": purpose, "entries": list(map(access.entry_as_json, entries))}
+            for purpose, entries in access.entries_by_purpose(found)
+        ],
     }
 
 

@@ -17,6 +17,7 @@ from client.schemas.registry import SchemaRegistryError
 from cluster.config.values import ConfigError
 from cluster.errors import KafkaError
 from cluster.wire.primitives import EncodeError
+from tools.changes.errors import PreviewOutdated
 from tools.console import (
     acls,
     brokers,
@@ -40,6 +41,7 @@ from tools.http.server import error_response, guard, read_json
 from tools.replay.editing import EditError
 from tools.reports.errors import ErrorKind, kind_of
 from tools.search.content import FilterError
+from tools.search.undecoded import NotDecoded
 from tools.security.acl_rules import RuleError
 from tools.security.quotas import QuotaError
 
@@ -55,6 +57,7 @@ ROUTES: Final[dict[tuple[str, str], Handler]] = {
     ("GET", "topics"): topics.list_topics,
     ("GET", "topics/activity"): topics.activity,
     ("GET", "topic"): topics.describe_topic,
+    ("GET", "topic/identity"): topics.identity,
     ("GET", "topic/partitions"): topics.partitions,
     ("GET", "topic/history"): topics.history,
     ("POST", "topic/create"): topics.create,
@@ -94,6 +97,7 @@ ROUTES: Final[dict[tuple[str, str], Handler]] = {
     ("POST", "group/seek"): groups.seek,
     ("POST", "group/delete"): groups.delete,
     ("GET", "transactions"): groups.open_transactions,
+    ("POST", "transaction/abort"): groups.abort_transaction,
     ("GET", "acls"): acls.list_entries,
     ("GET", "acls/expand"): acls.expand,
     ("GET", "acls/check"): acls.check,
@@ -114,6 +118,9 @@ ROUTES: Final[dict[tuple[str, str], Handler]] = {
     ("POST", "fault/add"): faults.add,
     ("POST", "fault/clear"): faults.clear,
 }
+
+#: These send nothing to the brokers' addresses, so they work while another cluster responds there.
+_WITHOUT_BROKERS: Final = (overview.status, overview.overview, overview.node_action, overview.stop_load)
 
 _REQUEST_TIMEOUT_S: Final = 60.0
 _STATUSES: Final = {ErrorKind.INVALID: 400, ErrorKind.DENIED: 403, ErrorKind.NOT_FOUND: 404, ErrorKind.FAILED: 502}
@@ -141,11 +148,14 @@ async def _serve(session: Session, handler: Handler, request: Request) -> Respon
     try:
         async with asyncio.timeout(_REQUEST_TIMEOUT_S):
             values = await read_json(request) if request.method == "POST" else request.query_params
+            if handler not in _WITHOUT_BROKERS:
+                await session.check_identity()
             result = handler(session, Arguments(values))
             return JSONResponse(await (result if request.method == "POST" else session.unless_stalled(result)))
     except (
         BadRequest,
         FilterError,
+        NotDecoded,
         EditError,
         RuleError,
         QuotaError,
@@ -159,6 +169,8 @@ async def _serve(session: Session, handler: Handler, request: Request) -> Respon
     except SchemaRegistryError as error:
         # Status 401 would be taken to be about the console's own token.
         return error_response(error.status if error.status in (403, 404, 409, 422) else 502, str(error))
+    except PreviewOutdated as error:
+        return error_response(409, str(error), "PREVIEW_OUTDATED")
     except Stalled as error:
         return error_response(503, str(error))
     except TimeoutError:

@@ -3,8 +3,9 @@
 from dataclasses import asdict
 from typing import Any
 
-from client.admin.admin import AlterOperation, ConfigChange, ConfigResource, ResourceType
+from client.admin.admin import ConfigResource, ResourceType
 from cluster.errors import KafkaError
+from tools.changes.settings import check_settings, config_changes, is_agreed, is_blumfeld
 from tools.console.overview import UNKNOWN
 from tools.console.rights import needing
 from tools.console.session import Session
@@ -32,6 +33,7 @@ async def settings(session: Session, arguments: Arguments) -> dict[str, Any]:
         if isinstance(entries := (await admin.describe_configs([resource]))[resource], KafkaError):
             raise entries
     meanings = await session.meanings_admin.meanings(resource)
+    has_agreement = await is_blumfeld(admin)
     return {
         "brokers": brokers,
         "broker": broker,
@@ -42,6 +44,7 @@ async def settings(session: Session, arguments: Arguments) -> dict[str, Any]:
                 "source": entry.source.name,
                 "is_read_only": entry.is_read_only,
                 "is_sensitive": entry.is_sensitive,
+                "is_agreed": has_agreement and is_agreed(entry.name),
                 "doc": meanings.get(entry.name),
             }
             for entry in entries
@@ -55,11 +58,9 @@ async def configure(session: Session, arguments: Arguments) -> dict[str, Any]:
     With `dry_run`, only return a warning about the records that the change would remove.
     """
     broker = str(arguments.number("broker", high=INT32_MAX)) if arguments.has("broker") else ""
-    changes = [
-        ConfigChange(key, value, AlterOperation.DELETE if value is None else AlterOperation.SET)
-        for key, value in without_units(arguments.texts("configs")).items()
-    ]
-    resource = ConfigResource(ResourceType.BROKER, broker)
+    values = without_units(arguments.texts("configs"))
+    resource, changes = ConfigResource(ResourceType.BROKER, broker), config_changes(values)
+    await check_settings(session.admin, resource, values)
     if arguments.flag("dry_run"):
         return {"warning": await session.removal_admin.removal_warning(resource, changes)}
     with needing("AlterConfigs", "change the brokers' settings"):

@@ -2,33 +2,58 @@
 
 import asyncio
 import base64
-import codecs
+import re
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import suppress
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
-from client.config import producer_config
+from client.admin.admin import ConfigResource, ResourceType
+from client.config import ProducerConfig, producer_config
 from client.network.client import Cluster
+from client.producer.accumulator import record_size
 from client.producer.producer import Producer
 from client.schemas.records.as_json import json_encoder
 from client.wording import count
 from cluster.errors import KafkaError
+from cluster.records.batch import HEADER_SIZE
+from tools.console.new_records import SchemaGuard, partitioner_of_topic
 from tools.console.record_views import bytes_view
-from tools.console.records import partition_count, producer_settings
+from tools.console.records import consumer_settings, partition_count, producer_settings
 from tools.console.scans import Steps
 from tools.console.session import Session
 from tools.files.column_types import ColumnTypes
-from tools.files.documents import BadLine, CsvSplitter, JsonSplitter
+from tools.files.documents import BadLine, CsvSplitter, JsonSplitter, NotText
 from tools.files.formats import FORMATS, FORMATS_OF, format_of
 from tools.files.input_records import InputRecord, read_records, record_converter
-from tools.files.line_doubts import LineDoubts
+from tools.files.line_checks import LineChecks
 from tools.files.packed import PackedCheck
-from tools.files.text import LineSplitter, Utf8Converter
+from tools.files.text import LineSplitter, TextDecoder, utf8_of
 from tools.http.arguments import Arguments, BadRequest
 from tools.search.columns import split_paths
+from tools.search.key_hashes import JAVA
 
 #: The options that only some formats take, as the page calls them.
-_OPTIONS: Final = {"key_field": "a key field", "array": "an array's path", "json_column": "a JSON column"}
+_OPTIONS: Final = {
+    "key_field": "a key field",
+    "array": "an array's path",
+    "json_column": "a JSON column",
+    "delimiter": "a delimiter",
+    "skip_lines": "a number of title lines",
+}
+#: The options of `produce` that an error can name, as the page calls them.
+_FIELDS: Final = {
+    "--array": "the array's path",
+    "--delimiter": "Delimiter",
+    "--encode": "the value's schema",
+    "--encode-key": "the key's schema",
+    "--encoding": "the encoding",
+    "--format": "the format",
+    "--skip-lines": "Title lines",
+}
+_UNKNOWN_PARTITIONER: Final = (
+    "how the topic's producers hash keys is unknown, so a key may get another partition than before; keys are hashed "
+    "as in Java's client"
+)
 #: Each row of CSV repeats the header's names, so a piece can yield far more bytes than it has.
 _BATCH_BYTES_MAX: Final = 2**20
 _BATCH_RECORDS_MAX: Final = 1000
@@ -37,18 +62,52 @@ _SHOWN_BYTES_MAX: Final = 300
 _INTERRUPTED_FLUSH_MS: Final = 1000
 
 
+class _Limits(NamedTuple):
+    """What the topic and the producer accept."""
+
+    request_bytes_max: int
+    #: None if the console's user may not read the topic's settings, or the producer compresses.
+    message_bytes_max: int | None
+    needs_keys: bool
+
+    def check(self, record: InputRecord) -> int:
+        """Return the record's size. Raises BadLine."""
+        size_bytes = record_size((record.key, record.value, 0, record.headers))
+        if size_bytes > self.request_bytes_max:
+            raise BadLine(record.line, f"the record is larger than max.request.size={self.request_bytes_max}")
+        if self.message_bytes_max is not None and size_bytes + HEADER_SIZE > self.message_bytes_max:
+            limit = f"max.message.bytes={self.message_bytes_max}"
+            raise BadLine(record.line, f"the record is larger than the topic's {limit}")
+        if self.needs_keys and record.key is None:
+            raise BadLine(record.line, "the topic is compacted, and the record has no key -> name a key field")
+        return size_bytes
+
+
+async def _limits_of(session: Session, topic: str, config: ProducerConfig) -> _Limits:
+    resource = ConfigResource(ResourceType.TOPIC, topic)
+    entries = (await session.admin.describe_configs([resource]))[resource]
+    values = {} if isinstance(entries, KafkaError) else {each.name: each.value or "" for each in entries}
+    message_bytes = values.get("max.message.bytes") if config.compression_type == "none" else None
+    needs_keys = "compact" in values.get("cleanup.policy", "")
+    return _Limits(config.max_request_size, int(message_bytes) if message_bytes else None, needs_keys)
+
+
 class _FileReader:
     """Turns the pieces of a file into records. The constructor may call the registry, and raises ValueError."""
 
-    def __init__(self, session: Session, arguments: Arguments, size_bytes_max: int) -> None:
+    def __init__(self, session: Session, arguments: Arguments, limits: _Limits) -> None:
         given, topic = [name for name in _OPTIONS if arguments.has(name)], arguments.text("topic")
         file_name, head = arguments.text("name", ""), _base64(arguments, "head")
-        self.format = arguments.choice("format", FORMATS, format_of(file_name, given, head))
+        encoding, is_guessed = arguments.text("encoding", "") or None, not arguments.has("format")
+        self._decoder = TextDecoder(encoding)
+        self.format = format_of(file_name, given, head, encoding) if is_guessed else arguments.choice("format", FORMATS)
         for name in given:
             if self.format not in FORMATS_OF[name]:
                 raise ValueError(f"{_OPTIONS[name]} needs the format {' or '.join(FORMATS_OF[name])}")
         self.warnings: list[str] = []
-        self._doubts = LineDoubts(file_name)
+        self._checks = LineChecks(file_name, is_guessed=is_guessed, has_encoding=encoding is not None)
+        self._guard = None if arguments.flag("unencoded") else SchemaGuard(session.registry, topic)
+        self.has_keys = False
         self._packed = None if arguments.text("format", "") == "lines" else PackedCheck()
         #: The first record, before any schema encoded it.
         self.first: InputRecord | None = None
@@ -57,8 +116,7 @@ class _FileReader:
             for field, flag in (("key", "encode_key"), ("value", "encode"))
             if arguments.flag(flag)
         }
-        self._size_bytes_max = size_bytes_max
-        self._converter, self._decoder = Utf8Converter(), codecs.getincrementaldecoder("utf-8")("surrogateescape")
+        self._limits, self._size_bytes_max = limits, limits.request_bytes_max
         self._lines, self._line = LineSplitter(), 1
         self._splitter: CsvSplitter | JsonSplitter = JsonSplitter(arguments.text("array", "") or None)
         if self.format == "csv":
@@ -67,7 +125,9 @@ class _FileReader:
                 if "value" in self._encoders
                 else None
             )
-            self._splitter = CsvSplitter(json_columns=split_paths(arguments.text("json_column", "")), set_types=types)
+            delimiter = arguments.text("delimiter", "").replace(r"\t", "\t") or None
+            json_columns = split_paths(arguments.text("json_column", ""))
+            self._splitter = CsvSplitter(delimiter, arguments.number("skip_lines", 0), json_columns, types)
         key_field = arguments.text("key_field", "") or None
         self._to_record = record_converter(is_export=self.format == "json", key_field=key_field, encoded=self._encoders)
 
@@ -78,17 +138,12 @@ class _FileReader:
         read = self._line_records if self.format == "lines" else self._document_records
         try:
             piece = piece if self._packed is None else self._packed.feed(piece, is_last=is_last)
-            for record in read(self._converter.feed(piece, is_last=is_last), is_last):
+            for record in read(self._decoder.feed(piece, is_last=is_last), is_last):
                 self.first = self.first or record
-                key, value = (
-                    self._encode("key", record.key, record.line),
-                    self._encode("value", record.value, record.line),
-                )
-                parts = (key, value, *(data for _, data in record.headers))
-                if (size_bytes := sum(map(len, filter(None, parts)))) > self._size_bytes_max:
-                    raise BadLine(record.line, f"the record is larger than max.request.size={self._size_bytes_max}")
-                batch.append(record._replace(key=key, value=value))
-                batch_bytes += size_bytes
+                self.has_keys |= record.key is not None
+                stored = record._replace(key=self._encode("key", record), value=self._encode("value", record))
+                batch_bytes += self._limits.check(stored)
+                batch.append(stored)
                 if len(batch) == _BATCH_RECORDS_MAX or batch_bytes >= _BATCH_BYTES_MAX:
                     yield batch
                     batch, batch_bytes = [], 0
@@ -98,31 +153,37 @@ class _FileReader:
             yield batch
 
     def notes(self) -> list[str]:
-        doubts = self._doubts.notes() if self.format == "lines" else []
-        return self.warnings + doubts + self._splitter.warnings()
+        return self.warnings + self._checks.notes() + self._splitter.warnings()
 
-    def _line_records(self, data: bytes, is_last: bool) -> Iterator[InputRecord]:
-        lines = self._lines.feed(data, is_last=is_last)
-        self._doubts.add(self._line, lines, self._is_skipped)
+    def _line_records(self, text: str, is_last: bool) -> Iterator[InputRecord]:
+        lines = self._lines.feed(utf8_of(text), is_last=is_last)
+        if lines and self._line == 1:
+            self._checks.check_start(lines)
+        skips_blanks = self._checks.is_json or "value" in self._encoders
         for line in lines:
-            if not self._is_skipped(line):
+            if line.strip() or not skips_blanks:
+                self._checks.check(self._line, line)
                 yield InputRecord(self._line, None, line)
             self._line += 1
         if len(self._lines.rest) > self._size_bytes_max:
             raise ValueError(f"the record is larger than max.request.size={self._size_bytes_max}")
 
-    def _is_skipped(self, line: bytes) -> bool:
-        return "value" in self._encoders and not line.strip()
-
-    def _document_records(self, data: bytes, is_last: bool) -> Iterator[InputRecord]:
-        text = self._decoder.decode(data, is_last)
+    def _document_records(self, text: str, is_last: bool) -> Iterator[InputRecord]:
         return read_records(self._splitter, self._to_record, text, self._size_bytes_max, is_last=is_last)
 
-    def _encode(self, field: str, data: bytes | None, line: int) -> bytes | None:
+    def _encode(self, field: str, record: InputRecord) -> bytes | None:
+        data: bytes | None = getattr(record, field)
+        is_encoded = data is not None and field in self._encoders
         try:
-            return data if data is None or field not in self._encoders else self._encoders[field](data)
+            if data is not None and is_encoded:
+                return self._encoders[field](data)
+            if self._guard is not None:
+                self._guard.check(field, data, record.headers)
         except ValueError as error:
-            raise BadLine(line, f"the {field} cannot be encoded: {error}") from None
+            raise BadLine(
+                record.line, f"the {field} cannot be encoded: {error}" if is_encoded else str(error)
+            ) from None
+        return data
 
 
 def _column_types(session: Session, subject: str, warn: Callable[[str], None]) -> ColumnTypes:
@@ -151,12 +212,16 @@ async def _start(session: Session, arguments: Arguments, *, sends: bool) -> dict
 
 async def _steps(session: Session, arguments: Arguments, interrupted: asyncio.Event, *, sends: bool) -> Steps:
     topic, settings = arguments.text("topic"), producer_settings(session)
-    config = producer_config(settings)
-    await partition_count(session, topic)
+    partitions = await partition_count(session, topic)
+    partitioner = settings.get("partitioner") or (
+        await partitioner_of_topic(consumer_settings(session, uncommitted=True), topic, partitions)
+    )
+    config = producer_config(settings := settings | {"partitioner": partitioner or JAVA})
+    limits, file_name = await _limits_of(session, topic, config), arguments.text("name", "the file")
     try:
-        reader = await asyncio.to_thread(_FileReader, session, arguments, config.max_request_size)
+        reader = await asyncio.to_thread(_FileReader, session, arguments, limits)
     except ValueError as error:
-        raise BadRequest(str(error)) from None
+        raise BadRequest(_in_page_terms(str(error))) from None
     records, is_last = 0, False
     # A topic that is deleted meanwhile is not created again.
     async with Producer(settings, cluster=Cluster(config, auto_create=False)) as producer:
@@ -180,7 +245,7 @@ async def _steps(session: Session, arguments: Arguments, interrupted: asyncio.Ev
             except (BadLine, KafkaError) as error:
                 with suppress(KafkaError):
                     await producer.flush()
-                raise BadRequest(_describe(session, error, producer.counters.acknowledged)) from None
+                raise BadRequest(_describe(session, error, file_name, producer.counters.acknowledged)) from None
             if not is_taken:
                 notes = await _abandon(session, producer)
                 yield progress() | {"notes": notes}
@@ -188,7 +253,8 @@ async def _steps(session: Session, arguments: Arguments, interrupted: asyncio.Ev
     first = reader.first
     shown = first and {field: bytes_view(getattr(first, field), _SHOWN_BYTES_MAX) for field in ("key", "value")}
     result = {"is_done": True, "format": reader.format, "records": records, "first": shown}
-    yield progress() | result | {"notes": reader.notes()}
+    notes = [_UNKNOWN_PARTITIONER] if reader.has_keys and partitioner is None else []
+    yield progress() | result | {"notes": reader.notes() + notes}
 
 
 async def _unless(interrupted: asyncio.Event, work: Coroutine[Any, Any, None]) -> bool:
@@ -237,10 +303,15 @@ async def _send(producer: Producer, topic: str, batch: list[InputRecord]) -> Non
         raise producer.counters.first_error
 
 
-def _describe(session: Session, error: BadLine | KafkaError, acknowledged: int) -> str:
-    text = session.format_error(error) if isinstance(error, KafkaError) else str(error)
-    if isinstance(error, BadLine) and " --" in text.partition(" -> ")[2]:
-        text += " (the options are those of blumfeld produce)"
+def _in_page_terms(text: str) -> str:
+    problem, arrow, advice = text.partition(" -> ")
+    return problem + arrow + re.sub(r"--[a-z-]+", lambda it: _FIELDS.get(it[0], it[0]), advice)
+
+
+def _describe(session: Session, error: BadLine | KafkaError, file_name: str, acknowledged: int) -> str:
+    text = session.format_error(error) if isinstance(error, KafkaError) else _in_page_terms(str(error))
+    if isinstance(error, NotText):
+        text = f"{file_name}: {text}"
     # The other partitions accept their records while one fails.
     which = ", not necessarily the first of the file" if isinstance(error, KafkaError) else ""
     return f"after {count(acknowledged, 'acknowledged record')}{which}: {text}" if acknowledged else text

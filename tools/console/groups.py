@@ -6,23 +6,23 @@ from dataclasses import asdict
 from typing import Any, Final
 
 from client.admin.admin import Admin, ConfigResource, ResourceType
-from client.admin.group_offsets import group_offsets, set_group_offsets
 from client.admin.groups import GroupDescription, GroupListing
 from client.admin.health import offline_coordinators_warning
 from client.admin.transactions import OPEN_STATES
 from client.config import CONSUMER_KEYS
-from client.consumer.consumer import Consumer
 from cluster.errors import KafkaError
-from cluster.ids import TopicPartition
+from cluster.ids import TopicPartition, format_uuid
 from cluster.metadata.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
+from tools.changes import transactions
+from tools.changes.errors import PreviewOutdated
+from tools.changes.group_offsets import apply_moves, check_unmoved, plan_moves
+from tools.changes.offset_moves import describe_effect, total_effect
 from tools.console.session import Session
 from tools.http.arguments import Arguments, BadRequest
-from tools.offset_search import offsets_at
 from tools.positions import Position, PositionError, Since, parse_position
 from tools.reports.group_lags import GroupLag, read_lag, read_lags
-from tools.reports.groups import LagView, group_json, lag_json, share_group_json, totals
+from tools.reports.groups import LagView, format_partitions, group_json, lag_json, share_group_json, totals
 from tools.reports.time_lag import oldest_unread_ages
-from tools.search.scan import Offsets
 
 #: Lists show at most this many groups or transactions.
 _LISTED_MAX: Final = 100
@@ -117,52 +117,44 @@ async def _group_config(admin: Admin, name: str) -> dict[str, str | None] | None
 async def seek(session: Session, arguments: Arguments) -> dict[str, Any]:
     """Move a group's offsets in one topic, or in one `partition` of it. With `dry_run`, only return the new offsets.
 
-    The `offsets` of such a preview take precedence over `to`, whose meaning changes with time and with new records.
+    The result's `preview` has the arguments that make a request apply exactly this move, or fail.
     """
-    admin, name, topic = session.admin, arguments.text("name"), arguments.text("topic")
+    admin, topic = session.admin, arguments.text("topic")
+
+    def by_partition(name: str) -> dict[TopicPartition, int]:
+        return {TopicPartition(topic, number): offset for number, offset in arguments.offsets(name).items()}
+
     position = position_of(arguments, "to")
-    settings = {"auto.offset.reset": "none", "isolation.level": "read_uncommitted"}
-    async with Consumer(session.config_for(CONSUMER_KEYS) | settings, allow_auto_create_topics=False) as consumer:
-        numbers = list((await consumer.partitions_for(topic)).partitions)
-        if arguments.has("partition"):
-            numbers = [arguments.number("partition", high=len(numbers) - 1)]
-        ends = await consumer.end_offsets([TopicPartition(topic, number) for number in numbers])
-        starts = await consumer.beginning_offsets(list(ends))
-        if previewed := arguments.offsets("offsets"):
-            offsets = _within_logs({TopicPartition(topic, n): at for n, at in previewed.items()}, starts, ends)
-        else:
-            offsets = await offsets_at(consumer, position, ends)
-    group = (await admin.describe_groups([name]))[name]
-    share = not isinstance(group, KafkaError) and group.type == "share"
-    committed = await group_offsets(admin, name, share=share)
+    described = await session.topic_admin.topic_as_seen(topic, arguments.text("topic_id", "") or None)
+    numbers = [arguments.number("partition", high=len(described.partitions) - 1)] if arguments.has("partition") else []
+    # The meaning of a position changes with time and with new records.
+    to = by_partition("offsets") or position
+    plan = await plan_moves(admin, session.config_for(CONSUMER_KEYS), arguments.text("name"), [(topic, numbers)], to)
     if not arguments.flag("dry_run"):
-        if not isinstance(group, KafkaError) and group.members:
+        if plan.members:
             raise BadRequest("the group has members, which would keep their positions; stop them first")
-        results = await set_group_offsets(admin, name, offsets, share=share)
-        for error in results.values():
-            if error is not None:
+        if arguments.has("old"):
+            check_unmoved(plan, by_partition("old"), by_partition("finished"))
+        if errors := await apply_moves(admin, plan):
+            error = next(iter(errors.values()))
+            if not (moved := [each.partition for each in plan.moves if each.partition not in errors]):
                 raise error
-    old = {key: committed[key].offset if key in committed else None for key in offsets}
-    distances = [_distance(old[key], offset, starts[key], ends[key]) for key, offset in offsets.items()]
+            raise BadRequest(f"only {format_partitions(moved)} moved: {session.format_error(error)}")
+    skipped, repeated = total_effect(plan.moves)
+    moves = {each.partition.partition: each for each in plan.moves}
     return {
-        "moves": [{"partition": key.partition, "from": old[key], "to": at} for key, at in sorted(offsets.items())],
+        "moves": [{"partition": number, "from": each.old, "to": each.new} for number, each in moves.items()],
         "to_ms": position.timestamp_ms if isinstance(position, Since) else None,
-        "skipped": sum(each for each in distances if each > 0),
-        "repeated": -sum(each for each in distances if each < 0),
+        "skipped": skipped.most,
+        "repeated": repeated.most,
+        "effect": describe_effect(plan.moves),
+        "preview": {
+            "topic_id": format_uuid(described.topic_id),
+            "offsets": {number: each.new for number, each in moves.items()},
+            "old": {number: each.old for number, each in moves.items() if each.old is not None},
+            "finished": {number: each.finished.most for number, each in moves.items()},
+        },
     }
-
-
-def _distance(old: int | None, new: int, start: int, end: int) -> int:
-    """Count only the offsets that the log holds. A group without an offset has read none of them."""
-    before, after = (min(max(offset, start), end) for offset in (old or 0, new))
-    return after - before
-
-
-def _within_logs(previewed: Offsets, starts: Offsets, ends: Offsets) -> dict[TopicPartition, int]:
-    """An offset that has been deleted since the preview becomes the first one that exists."""
-    if any(offset > ends.get(key, -1) for key, offset in previewed.items()):
-        raise BadRequest("the topic has changed since the preview -> cancel, and preview again")
-    return {key: max(offset, starts[key]) for key, offset in previewed.items()}
 
 
 async def delete(session: Session, arguments: Arguments) -> dict[str, Any]:
@@ -173,6 +165,7 @@ async def delete(session: Session, arguments: Arguments) -> dict[str, Any]:
 
 
 async def open_transactions(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """With `checks_access`, also warn of hidden transactions. That check is logged as a denial, so a page asks once."""
     admin = await session.reachable_admin()
     listed = await admin.list_transactions(states=OPEN_STATES)
     described = await admin.describe_transactions([each.transactional_id for each in listed[:_LISTED_MAX]])
@@ -183,7 +176,18 @@ async def open_transactions(session: Session, arguments: Arguments) -> dict[str,
     ]
     warning = await offline_coordinators_warning(admin, TRANSACTION_STATE)
     ended = sum(not isinstance(each, KafkaError) for each in described.values()) - len(rows)
-    return {"total": len(listed) - ended, "transactions": rows, "warning": warning}
+    hidden = await transactions.hidden_transactions_warning(admin) if arguments.flag("checks_access") else None
+    return {"total": len(listed) - ended, "transactions": rows, "warning": warning, "hidden": hidden}
+
+
+async def abort_transaction(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Abort the transaction of `transactional_id` that began at `start_time`, and no later one."""
+    admin, name = session.admin, arguments.text("transactional_id")
+    if isinstance(found := (await admin.describe_transactions([name]))[name], KafkaError):
+        raise found
+    if found.state not in OPEN_STATES or found.start_time != arguments.number("start_time"):
+        raise PreviewOutdated("that transaction has ended meanwhile, so nothing was aborted")
+    return {"outcome": await transactions.abort(admin, found)}
 
 
 def position_of(arguments: Arguments, name: str) -> Position:

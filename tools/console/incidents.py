@@ -1,6 +1,6 @@
 """Tells each failure of a broker in one sentence: who failed, who took over, the pause and the loss. No I/O."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from client.wording import count
@@ -13,13 +13,20 @@ _NEAR_MS: Final = 1000
 _REPORTED_MS: Final = 4000
 
 
-def describe_incident(incident: Incident, load: Mapping[str, Any]) -> str:
-    """`load` is the view of the latest test load, which alone measures pauses and losses."""
-    if load.get("began_ms", incident.time_ms) < incident.time_ms <= load["ended_ms"]:
-        effects = f"{_pause(incident, load)}; {_loss(load)}"
-    else:
+def describe_incidents(incidents: Sequence[Incident], runs: Sequence[Mapping[str, Any]]) -> list[str]:
+    """Both are oldest first. `runs` are views of the test load, which alone measures pauses and losses."""
+    sentences = []
+    for incident in incidents:
         effects = "how long writes paused and what was lost is unknown without the test load"
-    return f"{incident.cause}; {_takeover(incident)}; {effects}."
+        if (run := next((each for each in runs if _is_during(incident, each)), None)) is not None:
+            during = [each for each in incidents if _is_during(each, run)]
+            effects = f"{_pause(incident, run)}; {_loss(run, len(during), is_last=incident is during[-1])}"
+        sentences.append(f"{incident.cause}; {_takeover(incident)}; {effects}.")
+    return sentences
+
+
+def _is_during(incident: Incident, run: Mapping[str, Any]) -> bool:
+    return bool(run.get("began_ms", incident.time_ms) < incident.time_ms <= run["ended_ms"])
 
 
 def _takeover(incident: Incident) -> str:
@@ -48,9 +55,14 @@ def _pause(incident: Incident, load: Mapping[str, Any]) -> str:
     return f"the test load's writes paused for less than {1000 * NOTABLE_STALL_S:.0f} ms"
 
 
-def _loss(load: Mapping[str, Any]) -> str:
+def _loss(load: Mapping[str, Any], incidents: int, *, is_last: bool) -> str:
+    """A run does not tell in which of its incidents it has lost a record, so only the last one has the number."""
+    if load["lost"] and not is_last:
+        return "the run's last incident shows what it lost"
     if load["lost"]:
-        return f"its run lost {count(load['lost'], 'acknowledged record')}{'' if load['report'] else ' so far'}"
+        together = f" in its {incidents} incidents together" if incidents > 1 else ""
+        so_far = "" if load["report"] else " so far"
+        return f"its run lost {count(load['lost'], 'acknowledged record')}{together}{so_far}"
     if load["error"]:
         return "whether it lost records is unknown"
     return "it lost nothing" if load["report"] else "it has found no loss so far"

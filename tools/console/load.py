@@ -27,6 +27,7 @@ RECORDS_PER_SECOND: Final = 150
 #: The load stops by itself, because its history grows with every record.
 DURATION_MAX_S: Final = 15 * 60
 _STALLS_MAX: Final = 200
+_RUNS_KEPT: Final = 20
 _TICK_S: Final = 1.0
 #: The monitor notices a new leader within this time.
 _RECENT_S: Final = 3.0
@@ -43,7 +44,7 @@ class LoadRunner:
         self._monitor = monitor
         self._task: asyncio.Task[None] | None = None
         self._stop = asyncio.Event()
-        #: "off", "starting", "running", "checking", "done" or "failed".
+        #: "off", "starting", "running", "checking", "done" or "failed". A check is repeated while it has an error.
         self._state = "off"
         self._workload: Workload | None = None
         self._report: Report | None = None
@@ -56,6 +57,8 @@ class LoadRunner:
         #: The writes below this number are already in `_latencies`.
         self._measured = 0
         self._began_s = self._ended_s = 0.0
+        #: The last views of the runs before the latest, oldest first.
+        self.earlier_runs: deque[dict[str, Any]] = deque(maxlen=_RUNS_KEPT)
 
     @property
     def is_active(self) -> bool:
@@ -65,8 +68,12 @@ class LoadRunner:
         """Start a run, unless one is active."""
         if self.is_active:
             return
+        if self._workload is not None:
+            self.earlier_runs.append(self.view())
         self._state, self._workload, self._report, self._error, self._measured = "starting", None, None, None, 0
         self._stalls.clear()
+        self._recent_stalls.clear()
+        self._latencies.clear()
         self._stop.clear()
         settings = WorkloadSettings(
             topic=TOPIC, records_per_second=RECORDS_PER_SECOND, acks=acks, idempotent=acks == "all", timeout_ms=20_000
@@ -74,8 +81,19 @@ class LoadRunner:
         self._task = asyncio.create_task(self._run(settings))
 
     def stop(self) -> None:
-        """Stop writing. The run then reads everything back and reports."""
+        """Stop writing. The run then reads everything back and reports. A check that has failed is given up."""
         self._stop.set()
+        if self._task is not None and self._state == "checking" and self._error is not None:
+            self._task.cancel()
+            self._state, self._error = "failed", "the check was given up, so whether records were lost is unknown"
+
+    async def abandon(self, reason: str) -> None:
+        """End an active run without a check."""
+        if self.is_active:
+            if self._state == "running" and self._workload is not None:
+                self._end_writing(self._workload)
+            await self.close()
+            self._state, self._error = "failed", reason
 
     async def close(self) -> None:
         if self._task is not None:
@@ -117,8 +135,8 @@ class LoadRunner:
                     self._report_stalls(workload)
                     if time.monotonic() > self._began_s + DURATION_MAX_S:
                         break
-                self._state, self._ended_s = "checking", time.monotonic()
-                self._report = report = await workload.finish()
+                self._end_writing(workload)
+                self._report = report = await self._check(workload)
         except (KafkaError, ConfigError) as error:
             self._state = "failed"
             self._error = self._format_error(error) if isinstance(error, KafkaError) else str(error)
@@ -129,6 +147,26 @@ class LoadRunner:
             self._state = "done"
             title = f"test load checked: {count(report.acknowledged, 'record')} acknowledged, {report.lost:,} lost"
             self._add_event(title, Source.LOSS if report.lost else Source.CLIENT)
+
+    def _end_writing(self, workload: Workload) -> None:
+        """Keep the stalls that have not ended, as they are now."""
+        self._report_stalls(workload)
+        self._stalls += workload.current_stalls()
+        self._state, self._ended_s = "checking", time.monotonic()
+
+    async def _check(self, workload: Workload) -> Report:
+        """Repeat the check until an outage has ended. Raises KafkaError for any other failure."""
+        while True:
+            try:
+                report = await workload.finish()
+            except KafkaError as error:
+                if not error.code.retriable:
+                    raise
+                self._error = f"the check waits for the cluster: {self._format_error(error)}"
+                await asyncio.sleep(_TICK_S)
+            else:
+                self._error = None
+                return report
 
     def _add_event(self, title: str, source: Source = Source.CLIENT) -> None:
         self._monitor.timeline.add(_wall_ms(time.monotonic()), source, title)

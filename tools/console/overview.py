@@ -8,7 +8,7 @@ from dataclasses import asdict
 from typing import Any, Final
 
 from client.admin.health import PartitionState
-from tools.console.incidents import describe_incident
+from tools.console.incidents import describe_incidents
 from tools.console.session import Session
 from tools.http.arguments import Arguments, BadRequest
 from tools.monitor.snapshot import PartitionRow, Snapshot
@@ -64,6 +64,8 @@ async def overview(session: Session, arguments: Arguments) -> dict[str, Any]:
     snapshot = monitor.snapshot
     nodes = {node.id: asdict(node) for node in snapshot.nodes} if snapshot else {}
     test_load = session.load.view()
+    incidents = monitor.timeline.incidents
+    sentences = describe_incidents(incidents, [*session.load.earlier_runs, test_load])
     return view | {
         "time_ms": round(time.time() * 1000),
         "nodes": [
@@ -74,8 +76,8 @@ async def overview(session: Session, arguments: Arguments) -> dict[str, Any]:
         "points": [asdict(point) for point in monitor.points if point.time_ms > arguments.number("since_ms", 0)],
         "events": [asdict(event) for event in reversed(monitor.timeline.events[-_EVENTS_SHOWN:])],
         "incidents": [
-            {"time_ms": incident.time_ms, "text": describe_incident(incident, test_load)}
-            for incident in reversed(monitor.timeline.incidents[-_INCIDENTS_SHOWN:])
+            {"time_ms": incident.time_ms, "text": text}
+            for incident, text in reversed(list(zip(incidents, sentences, strict=True))[-_INCIDENTS_SHOWN:])
         ],
         "has_causes": monitor.has_history,
         "load": test_load,

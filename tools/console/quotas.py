@@ -5,7 +5,7 @@ from typing import Any
 from tools.console.rights import needing
 from tools.console.session import Session
 from tools.http.arguments import Arguments, BadRequest
-from tools.security.quotas import entity_text, parse_limit, quota_name
+from tools.security.quotas import check_entity, entity_text, parse_limit, quota_name
 
 
 async def list_quotas(session: Session, arguments: Arguments) -> dict[str, Any]:
@@ -32,6 +32,7 @@ async def set_limits(session: Session, arguments: Arguments) -> dict[str, Any]:
     }
     if not limits:
         raise BadRequest("nothing to change -> fill in a limit")
+    check_entity(entity := arguments.texts("entity"), limits)
     with needing("AlterConfigs", "change quotas"):
-        await session.admin.alter_client_quotas(arguments.texts("entity"), limits)
+        await session.admin.alter_client_quotas(entity, limits)
     return {}

@@ -14,6 +14,7 @@ from client.consumer.consumer import Consumer
 from client.consumer.record_reader import ConsumerRecord
 from cluster.ids import TopicPartition
 from tools.console.record_views import record_view
+from tools.search.columns import Columns
 from tools.search.decoding import AUTOMATIC, DecodedRecord, Decodings, RecordDecoding
 from tools.search.scan import Scan
 from tools.search.selection import Selection
@@ -56,13 +57,13 @@ class Page:
     def remaining(self) -> int:
         return sum(max(0, self.ends[partition] - offset) for partition, offset in self.cursor.items())
 
-    def add(self, time_ms: int, record: ConsumerRecord, decoded: DecodedRecord) -> None:
+    def add(self, time_ms: int, record: ConsumerRecord, decoded: DecodedRecord, columns: Columns | None) -> None:
         order = (time_ms, record.partition, record.offset)
         if len(self.matches) < RESULTS_MAX:
-            heapq.heappush(self.matches, Match(*order, record_view(record, decoded)))
+            heapq.heappush(self.matches, Match(*order, record_view(record, decoded, columns)))
             return
         if order > self.matches[0][:3]:
-            order = heapq.heapreplace(self.matches, Match(*order, record_view(record, decoded)))[:3]
+            order = heapq.heapreplace(self.matches, Match(*order, record_view(record, decoded, columns)))[:3]
         self.omitted += 1
         self.starts[TopicPartition(record.topic, order[1])] = order[2] + 1
 
@@ -76,6 +77,7 @@ class Scanner:
     wanted: Selection
     decodings: Decodings = AUTOMATIC
     times: TimeRange | None = None
+    columns: Columns | None = None
 
     async def forward(self, starts: Offsets, ends: Offsets, *, keep_newest: bool) -> Page:
         """Return the first matches from `starts` on, or with `keep_newest` the last ones."""
@@ -132,7 +134,7 @@ class Scanner:
             matches = await self.decoding.select(records, self.wanted, self.decodings, limit)
             for _, record, decoded in matches:
                 times_ms[record.partition] = max(record.timestamp, times_ms.get(record.partition, -1))
-                page.add(times_ms[record.partition], record, decoded)
+                page.add(times_ms[record.partition], record, decoded, self.columns)
             if len(matches) == limit:
                 scan.stop_before(records[matches[-1].number + 1 :])
         return page

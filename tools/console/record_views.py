@@ -5,8 +5,9 @@ import re
 from typing import Any, Final
 
 from client.consumer.record_reader import ConsumerRecord
-from cluster.diagnostics.printable import printable
+from cluster.diagnostics.printable import one_line, printable
 from tools.replay.dead_letters import dead_letter_of
+from tools.search.columns import Columns
 from tools.search.decoding import NOT_DECODED, DecodedRecord, Outcome, Plain
 
 #: A list of records has at most this much of a value, and of a key or a header.
@@ -18,8 +19,11 @@ _BINARY: Final = re.compile("[\x01-\x08\x0b\x0c\x0e-\x1a\x1c-\x1f]")
 _NOT_PLAIN_ASCII: Final = re.compile("\r\n|[^ -~]")
 
 
-def record_view(record: ConsumerRecord, decoded: DecodedRecord = NOT_DECODED) -> dict[str, Any]:
-    """Return the beginning of each part of a record, for display."""
+def record_view(
+    record: ConsumerRecord, decoded: DecodedRecord = NOT_DECODED, columns: Columns | None = None
+) -> dict[str, Any]:
+    """Return the beginning of each part of a record, for display. Its `cells` are those of an export."""
+    cells = [] if columns is None else columns.cells(decoded.applied_to(record))
     letter = dead_letter_of(record)
     return {
         "partition": record.partition,
@@ -30,6 +34,7 @@ def record_view(record: ConsumerRecord, decoded: DecodedRecord = NOT_DECODED) ->
         "headers": header_views(record, _FIELD_BYTES_MAX),
         "header_count": len(record.headers),
         "header_size": sum(len(name.encode()) + len(value or b"") for name, value in record.headers),
+        "cells": [cell and one_line(cell[:_FIELD_BYTES_MAX]) for cell in cells],
         "origin": letter and printable(letter.origin.topic),
     }
 

@@ -31,12 +31,14 @@ async def preview(session: Session, arguments: Arguments) -> dict[str, Any]:
 
 
 async def send(session: Session, arguments: Arguments) -> dict[str, Any]:
-    """Start a scan that sends what a preview has shown: all of it, or the [destination, error] of `kinds`."""
+    """Start a scan that sends what a preview has shown: all of it, or only the `kinds` of some of its groups."""
     choice = replace(_choice_of(arguments), ends=arguments.offsets("ends"))
     if not choice.ends:
         raise BadRequest("ends is required -> pass those of replay/preview")
     if arguments.has("kinds"):
-        choice = replace(choice, kinds={Kind(*pair) for pair in arguments.pairs("kinds")})
+        choice = replace(
+            choice, kinds={Kind(it or "", error, group or "") for it, error, group in arguments.rows("kinds", 3)}
+        )
     return await session.scans.start(_steps(session, arguments, choice, sends=True))
 
 
@@ -118,6 +120,8 @@ def _choice_of(arguments: Arguments) -> Choice:
         until=until_of(arguments),
         wanted=selection_of(arguments),
         decodings=decodings_of(arguments),
+        errors=[arguments.text("error")] if arguments.has("error") else [],
+        group=arguments.text("group", "") or None,
     )
 
 
@@ -156,11 +160,12 @@ def _progress(run: Replay) -> dict[str, Any]:
 
 
 def _group_view(group: Group) -> dict[str, Any]:
-    destination, error = group.kind
+    destination, error, failed = group.kind
     return {
         "kind": group.kind,
         "destination": one_line(destination),
         "error": error and one_line(error),
+        "group": one_line(failed),
         "obstacle": group.obstacle and one_line(group.obstacle),
         "waiting": group.waiting,
         "sent": group.sent,

@@ -3,6 +3,7 @@
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Final
+from urllib.parse import quote
 
 from client.schemas.display import difference, pretty, reasons, side_by_side
 from client.schemas.format import LEVELS, SCHEMA_TYPES
@@ -17,6 +18,7 @@ from client.schemas.registry import (
 )
 from tools.console.session import Session
 from tools.http.arguments import INT32_MAX, Arguments, BadRequest
+from tools.names import check_name
 
 #: Each subject on a page, and each schema that imports the shown one, needs requests of its own.
 _PAGE_SIZE: Final = 50
@@ -121,6 +123,7 @@ async def check(session: Session, arguments: Arguments) -> dict[str, Any]:
 async def register(session: Session, arguments: Arguments) -> dict[str, Any]:
     """Return the version that has the schema, or the `reasons` why the subject refuses it."""
     registry, name = session.registry.open(), arguments.text("name")
+    check_name("subject", name)
     schema = await _schema_of(registry, arguments)
     try:
         await asyncio.to_thread(registry.register, name, schema)
@@ -144,10 +147,22 @@ async def _schema_of(registry: SchemaRegistry, arguments: Arguments) -> SchemaTe
 
 
 async def set_level(session: Session, arguments: Arguments) -> dict[str, Any]:
-    """Without `name`, set the default."""
-    name, level = arguments.text("name", ""), arguments.choice("level", LEVELS)
-    await asyncio.to_thread(session.registry.open().set_compatibility, name, level)
+    """Without `name`, set the default. With `is_default`, the subject follows the default again."""
+    registry, name = session.registry.open(), arguments.text("name", "")
+    if arguments.flag("is_default"):
+        await asyncio.to_thread(_remove_level, registry, arguments.text("name"))
+    else:
+        await asyncio.to_thread(registry.set_compatibility, name, arguments.choice("level", LEVELS))
     return {}
+
+
+def _remove_level(registry: SchemaRegistry, name: str) -> None:
+    try:
+        registry._call("DELETE", f"/config/{quote(name, safe='')}", object)
+    except SchemaRegistryError as error:
+        # The subject has no level of its own.
+        if error.status != 404:
+            raise
 
 
 async def delete(session: Session, arguments: Arguments) -> dict[str, Any]:

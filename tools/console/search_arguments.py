@@ -5,6 +5,7 @@ from typing import Final
 from tools.console.groups import position_of
 from tools.http.arguments import Arguments, BadRequest
 from tools.positions import Beginning, Position, Since, duration_ms
+from tools.search.columns import Columns, split_paths
 from tools.search.selection import Selection
 
 _TOPICS_MAX: Final = 100
@@ -34,6 +35,11 @@ def selection_of(arguments: Arguments) -> Selection:
     wanted.counts.update(arguments.counts("findings"))
     wanted.decoding_problem = arguments.text("decoding_problem", "")
     return wanted
+
+
+def columns_of(arguments: Arguments) -> Columns | None:
+    paths = split_paths(arguments.text("columns", ""))
+    return Columns(paths) if paths else None
 
 
 def start_of(arguments: Arguments) -> Position:

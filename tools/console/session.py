@@ -11,6 +11,7 @@ from client.config import CONSUMER_KEYS, PRODUCER_KEYS, Setting, client_config
 from client.network.client import Cluster
 from cluster.errors import KafkaError
 from cluster.security import jaas
+from tools.cluster_identity import check_local_cluster
 from tools.console.fault_control import FaultControl
 from tools.console.load import LoadRunner
 from tools.console.node_control import NodeControl
@@ -105,6 +106,11 @@ class Session:
         excluded = ("group.id", "group.instance.id", "transactional.id")
         return {name: value for name, value in self._config.items() if name in keys and name not in excluded}
 
+    async def check_identity(self) -> None:
+        """Raise KafkaError if another cluster responds at the addresses of this local one."""
+        if self.local_directory is not None:
+            await check_local_cluster(self.local_directory, self.registry.target)
+
     async def current_monitor(self) -> Monitor:
         """Keep the monitor running, and wait briefly for a sample if it was idle."""
         self._viewed_s = time.monotonic()
@@ -156,7 +162,13 @@ class Session:
                 self._viewed.clear()
                 await self._viewed.wait()
             self._follow_local_nodes()
-            await self.monitor.sample()
+            try:
+                await self.check_identity()
+            except KafkaError as error:
+                self.monitor.error = error
+                await self.load.abandon(self.format_error(error))
+            else:
+                await self.monitor.sample()
             self._is_current.set()
             await self.monitor.wait_for_next_sample()
 

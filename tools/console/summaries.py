@@ -4,7 +4,7 @@ import asyncio
 import bisect
 import heapq
 from collections import Counter
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Collection, Sequence
 from contextlib import asynccontextmanager
 from itertools import islice
 from operator import itemgetter
@@ -23,12 +23,12 @@ from tools.console.decoding import decodings_of
 from tools.console.record_views import record_view
 from tools.console.records import consumer_settings, describe_offline
 from tools.console.scans import Steps, StepTimer
-from tools.console.search_arguments import selection_of, start_of, topics_of, until_of
+from tools.console.search_arguments import columns_of, selection_of, start_of, topics_of, until_of
 from tools.console.session import Session
 from tools.http.arguments import Arguments, BadRequest
 from tools.search.columns import Columns, CsvFormat, split_paths
 from tools.search.counts import ValueCounts
-from tools.search.decoding import Match
+from tools.search.decoding import DecodedRecord, Match
 from tools.search.latest import LatestTable, TableTooLarge
 from tools.search.scan import Scan, bounds, open_transaction_notes
 from tools.search.selection import Selection
@@ -53,20 +53,25 @@ class _Search:
         self.matches = 0
         self.timer = StepTimer()
 
-    async def batches(self) -> AsyncIterator[tuple[list[ConsumerRecord], list[Match]]]:
+    async def batches(
+        self, required: Collection[str] | None = None
+    ) -> AsyncIterator[tuple[list[ConsumerRecord], list[Match]]]:
+        """`required` is as for `RecordDecoding.select`."""
         async for records in self._scan.batches(_STALL_TIMEOUT_MS):
-            matches = await self._decoding.select(records, self._wanted, self.decodings)
+            matches = await self._decoding.select(records, self._wanted, self.decodings, required=required)
             self.matches += len(matches)
             yield records, matches
 
-    async def fill(self, table: LatestTable[ConsumerRecord]) -> AsyncIterator[None]:
+    async def fill(
+        self, table: LatestTable[ConsumerRecord], required: Collection[str] | None = None
+    ) -> AsyncIterator[None]:
         def add(records: Sequence[ConsumerRecord], matches: Sequence[Match]) -> None:
             numbers = {match.number for match in matches}
             for number, record in enumerate(records):
                 size_bytes = len(record.value or b"") + sum(len(name) + len(it or b"") for name, it in record.headers)
                 table.add(record, record if number in numbers else None, size_bytes)
 
-        async for records, matches in self.batches():
+        async for records, matches in self.batches(required):
             try:
                 await asyncio.to_thread(add, records, matches)
             except TableTooLarge as error:
@@ -132,7 +137,7 @@ async def find(session: Session, arguments: Arguments) -> dict[str, Any]:
     #: Each match is shortened at once. The first item is its `_order`.
     oldest: list[tuple[tuple[int, str, int, int], dict[str, Any]]] = []
     totals: Counter[str] = Counter()
-    has_changed = True
+    has_changed, columns = True, columns_of(arguments)
 
     def add(matches: Sequence[Match], topic_ids: dict[str, str]) -> None:
         nonlocal has_changed
@@ -140,7 +145,7 @@ async def find(session: Session, arguments: Arguments) -> dict[str, Any]:
         for _, record, decoded in sorted(matches, key=lambda match: _order(match.record)):
             if len(oldest) == _ROWS_SHOWN and _order(record) > oldest[-1][0]:
                 break
-            view = record_view(record, decoded) | {"topic": record.topic, "topic_id": topic_ids[record.topic]}
+            view = record_view(record, decoded, columns) | {"topic": record.topic, "topic_id": topic_ids[record.topic]}
             bisect.insort(oldest, (_order(record), view), key=itemgetter(0))
             del oldest[_ROWS_SHOWN:]
             has_changed = True
@@ -175,7 +180,7 @@ async def count(session: Session, arguments: Arguments) -> dict[str, Any]:
 
     async def steps() -> Steps:
         async with _search(session, arguments, uncommitted=arguments.flag("uncommitted")) as search:
-            async for _, matches in search.batches():
+            async for _, matches in search.batches(column.parts):
                 await asyncio.to_thread(add, matches)
                 if search.timer.is_due:
                     yield search.progress()
@@ -199,14 +204,14 @@ async def export(session: Session, arguments: Arguments) -> dict[str, Any]:
 
     async def exported(search: _Search) -> AsyncIterator[Sequence[Match]]:
         if table is None:
-            async for _, matches in search.batches():
+            async for _, matches in search.batches(DecodedRecord._fields):
                 yield matches
             return
-        async for _ in search.fill(table):
+        async for _ in search.fill(table, ()):
             yield ()
         rows = iter(table.rows())
         while records := list(islice(rows, _ROWS_SHOWN)):
-            yield await session.decoding.select(records, Selection(), search.decodings)
+            yield await session.decoding.select(records, Selection(), search.decodings, required=DecodedRecord._fields)
 
     async def steps() -> Steps:
         text = bytearray(csv.header if is_csv else b"")
@@ -222,7 +227,7 @@ async def export(session: Session, arguments: Arguments) -> dict[str, Any]:
 
 
 async def latest(session: Session, arguments: Arguments) -> dict[str, Any]:
-    """Start a scan for the newest committed record of each key. Its result has the first keys, in their order."""
+    """Start a scan for the newest committed record of each key. Its result has one `page` of the keys, in order."""
     topic, table = arguments.text("topic"), LatestTable[ConsumerRecord](_TABLE_BYTES_MAX)
     if arguments.has("topics"):
         raise BadRequest("a table has one topic -> omit topics")
@@ -232,10 +237,14 @@ async def latest(session: Session, arguments: Arguments) -> dict[str, Any]:
             async for _ in search.fill(table):
                 if search.timer.is_due:
                     yield search.progress()
-        first = await asyncio.to_thread(heapq.nsmallest, _ROWS_SHOWN, table.rows(), lambda it: (it.key, it.partition))
-        decoded = await session.decoding.decode(first, search.decodings)
-        views = [record_view(record, it) | _history(record) for record, it in zip(first, decoded, strict=True)]
-        found = {"records": views, "topic_id": search.topic_ids[topic], "headline": table.describe()}
+        page = min(arguments.number("page", 0), max(0, len(table) - 1) // _ROWS_SHOWN)
+        end = (page + 1) * _ROWS_SHOWN
+        first = await asyncio.to_thread(heapq.nsmallest, end, table.rows(), lambda it: (it.key, it.partition))
+        shown, columns = first[page * _ROWS_SHOWN :], columns_of(arguments)
+        decoded = await session.decoding.decode(shown, search.decodings)
+        views = [record_view(record, it, columns) | _history(record) for record, it in zip(shown, decoded, strict=True)]
+        found: dict[str, Any] = {"records": views, "topic_id": search.topic_ids[topic], "headline": table.describe()}
+        found |= {"page": page, "page_size": _ROWS_SHOWN, "total": len(table)}
         yield search.result(table.notes()) | found
 
     return await session.scans.start(steps())

@@ -5,8 +5,6 @@ from itertools import groupby
 from typing import Any, Final
 
 from client.admin.admin import (
-    AlterOperation,
-    ConfigChange,
     ConfigResource,
     ConfigSource,
     NewTopic,
@@ -14,11 +12,13 @@ from client.admin.admin import (
 )
 from client.admin.health import PartitionState
 from client.admin.topic_defaults import with_safe_min_isr
-from client.network.metadata import NO_LEADER
+from client.network.metadata import NO_LEADER, TopicMetadata
 from client.offsets import MAX_TIMESTAMP, OffsetAndTimestamp
 from client.wording import count, join_ids
 from cluster.errors import KafkaError
-from cluster.ids import TopicPartition
+from cluster.ids import TopicPartition, format_uuid
+from tools.changes.settings import check_settings, config_changes
+from tools.changes.state_topics import check_erasing, check_growing
 from tools.console.overview import UNKNOWN, partition_page
 from tools.console.session import Session
 from tools.http.arguments import INT32_MAX, Arguments, BadRequest
@@ -151,6 +151,7 @@ async def describe_topic(session: Session, arguments: Arguments) -> dict[str, An
     tiers = topic_tiers(view.topic, view.own_configs, view.brokers, snapshot.health.log_dirs if snapshot else {})
     meanings = await session.meanings_admin.meanings(ConfigResource(ResourceType.TOPIC, view.topic.name))
     return {
+        "topic_id": format_uuid(view.topic.topic_id),
         "tiers": None if tiers is None else tiers.summary,
         "partitions": len(view.topic.partitions),
         "replicas": view.replication_factor,
@@ -193,14 +194,12 @@ async def configure(session: Session, arguments: Arguments) -> dict[str, Any]:
 
     With `dry_run`, only return a warning about the records that the change would remove.
     """
-    changes = [
-        ConfigChange(key, value, AlterOperation.DELETE if value is None else AlterOperation.SET)
-        for key, value in without_units(arguments.texts("configs")).items()
-    ]
-    resource = ConfigResource(ResourceType.TOPIC, arguments.text("name"))
+    values = without_units(arguments.texts("configs"))
+    resource = ConfigResource(ResourceType.TOPIC, (await _topic_as_seen(session, arguments)).name)
+    await check_settings(session.admin, resource, values)
     if arguments.flag("dry_run"):
-        return {"warning": await session.removal_admin.removal_warning(resource, changes)}
-    await session.admin.alter_configs(resource, changes)
+        return {"warning": await session.removal_admin.removal_warning(resource, config_changes(values))}
+    await session.admin.alter_configs(resource, config_changes(values))
     session.monitor.hurry()
     return {}
 
@@ -208,7 +207,8 @@ async def configure(session: Session, arguments: Arguments) -> dict[str, Any]:
 async def grow(session: Session, arguments: Arguments) -> dict[str, Any]:
     """Raise the number of a topic's partitions."""
     name, total = arguments.text("name"), arguments.number("partitions", low=1, high=INT32_MAX)
-    await _partitions_of_user_topic(session, name)
+    check_growing(name)
+    await _topic_as_seen(session, arguments)
     await session.admin.create_partitions(name, total)
     session.monitor.hurry()
     return {}
@@ -216,10 +216,8 @@ async def grow(session: Session, arguments: Arguments) -> dict[str, Any]:
 
 async def reassign(session: Session, arguments: Arguments) -> dict[str, Any]:
     """Move one partition to `brokers`, such as `2, 3, 4`. These must be in service, and as many as its replicas."""
-    name, admin = arguments.text("name"), session.admin
-    if isinstance(topic := (await admin.describe_topics([name]))[name], KafkaError):
-        raise topic
-    key = TopicPartition(name, arguments.number("partition", high=len(topic.partitions) - 1))
+    topic, admin = await _topic_as_seen(session, arguments), session.admin
+    key = TopicPartition(topic.name, arguments.number("partition", high=len(topic.partitions) - 1))
     in_service = {str(each.node_id): each.node_id for each in (await admin.describe_cluster()).brokers}
     brokers = list(dict.fromkeys(arguments.text("brokers").replace(",", " ").split()))
     if not in_service.keys() >= set(brokers):
@@ -239,26 +237,24 @@ async def reassign(session: Session, arguments: Arguments) -> dict[str, Any]:
 
 async def empty(session: Session, arguments: Arguments) -> dict[str, Any]:
     """Delete all records of a topic."""
-    await _partitions_of_user_topic(session, name := arguments.text("name"))
-    await session.topic_admin.clear(name)
+    check_erasing(name := arguments.text("name"))
+    await session.topic_admin.clear(name, arguments.text("topic_id", "") or None)
     session.monitor.hurry()
     return {}
 
 
 async def delete(session: Session, arguments: Arguments) -> dict[str, Any]:
-    name = arguments.text("name")
-    await _partitions_of_user_topic(session, name)
-    if (error := (await session.admin.delete_topics([name]))[name]) is not None:
-        raise error
+    if (topic := await _topic_as_seen(session, arguments)).is_internal:
+        raise BadRequest(f"{topic.name} holds the cluster's own state, so the console does not delete it")
+    await session.topic_admin.delete(topic)
     session.monitor.hurry()
     return {}
 
 
-async def _partitions_of_user_topic(session: Session, name: str) -> list[TopicPartition]:
-    """Raises KafkaError, and BadRequest for an internal topic."""
-    topic = (await session.admin.describe_topics([name]))[name]
-    if isinstance(topic, KafkaError):
-        raise topic
-    if topic.is_internal:
-        raise BadRequest(f"{name} holds the cluster's own state, so the console does not empty, grow or delete it")
-    return [TopicPartition(name, number) for number in topic.partitions]
+async def identity(session: Session, arguments: Arguments) -> dict[str, Any]:
+    """Return the `topic_id`. A change that carries this id is refused if the topic has been created again since."""
+    return {"topic_id": format_uuid((await _topic_as_seen(session, arguments)).topic_id)}
+
+
+async def _topic_as_seen(session: Session, arguments: Arguments) -> TopicMetadata:
+    return await session.topic_admin.topic_as_seen(arguments.text("name"), arguments.text("topic_id", "") or None)

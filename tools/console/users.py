@@ -7,6 +7,7 @@ from cluster.security.scram import ITERATIONS_MIN, ScramMechanism
 from tools.console.rights import needing
 from tools.console.session import Session
 from tools.http.arguments import Arguments, BadRequest
+from tools.names import check_user_name
 from tools.security import users
 
 _NEW_CREDENTIALS: Final = [ScramCredentialInfo(mechanism=each, iterations=ITERATIONS_MIN) for each in ScramMechanism]
@@ -29,6 +30,7 @@ async def list_users(session: Session, arguments: Arguments) -> dict[str, Any]:
 
 async def create(session: Session, arguments: Arguments) -> dict[str, Any]:
     name, password = arguments.text("name"), arguments.text("password")
+    check_user_name(name)
     with needing("Describe and Alter", "create users"):
         if await users.credentials_of(session.admin, name):
             raise BadRequest(f"the user {name} exists already -> change that user's password, or choose another name")

@@ -35,6 +35,13 @@ class BadLine(Exception):
         super().__init__(f"line {line}: {problem}")
 
 
+class NotText(BadLine):
+    """The input is not in the encoding with which it is read."""
+
+    def __init__(self, line: int) -> None:
+        super().__init__(line, "the text has another encoding -> name it, such as --encoding cp1252 or utf-16")
+
+
 class Number(str):
     """A JSON number as it was written. A float would round it."""
 
@@ -71,9 +78,10 @@ def dump(content: Any) -> str:
     return content if isinstance(content, Number) else _ENCODER.encode(content)
 
 
-def _check_encoding(text: str, line: int) -> None:
+def check_encoding(text: str, line: int) -> None:
+    """Raise NotText if `TextDecoder` has met bytes that are not text."""
     if _NOT_TEXT.search(text):
-        raise BadLine(line, "the text has another encoding -> name it, such as --encoding cp1252 or utf-16-le")
+        raise NotText(line)
 
 
 class JsonSplitter:
@@ -128,7 +136,7 @@ class JsonSplitter:
                 break
             content, end = parsed
             written = text[start:end]
-            _check_encoding(written, self.line)
+            check_encoding(written, self.line)
             yield Document(self.line, _LINE_BREAK.sub("", written), content)
             start, self.line, self._mark = end, self.line + written.count("\n"), ""
         self.rest = text[start:]
@@ -185,7 +193,7 @@ class JsonSplitter:
             # No token spans lines, so an error before a line break is certain.
             if not is_last and text.find("\n", error.pos) < 0:
                 return None
-            _check_encoding(text[start : error.pos + 1], self.line)
+            check_encoding(text[start : error.pos + 1], self.line)
             below = text.count("\n", start, error.pos)
             place = repr(text[error.pos : error.pos + 20].partition("\n")[0]) if text[error.pos :] else "the end"
             place += f" in line {self.line + below}" if below else ""
@@ -213,7 +221,7 @@ def _is_unfinished(text: str, start: int) -> bool:
 class CsvSplitter:
     """Reads each row as an object with the header's names. Cells are strings, except in `json_columns`.
 
-    `set_types` gets each row with the names of its other columns, and may replace their cells.
+    `set_types` gets each row with the names of its other columns, and may replace their cells. Raises ValueError.
     """
 
     def __init__(
@@ -223,9 +231,13 @@ class CsvSplitter:
         json_columns: Collection[str] = (),
         set_types: Callable[[dict[str, Any], Iterable[str]], None] | None = None,
     ) -> None:
+        if delimiter is not None and (len(delimiter) != 1 or delimiter in '"\r\n'):
+            raise ValueError("the delimiter must be one character, other than a quotation mark or a line break")
         #: The unfinished text, and the line in which it starts.
         self.rest, self.line = "", 1
         self._delimiter = delimiter
+        #: Whether the header has no delimiter and nothing names one. The header may then be a title.
+        self._may_be_title = False
         self._skip_lines = skip_lines
         self._json_columns = json_columns
         self._set_types = set_types
@@ -246,14 +258,20 @@ class CsvSplitter:
         while not self._names and first < len(lines) and self._precedes_header(lines[first]):
             first, self.line = first + 1, self.line + 1
         lines, taken = lines[first:], 0
+        if not self._names and lines:
+            check_encoding(lines[0], self.line)
         if not self._names and (header := _unquoted_row(lines)):
             likely = max(_DELIMITERS, key=header.count)
+            self._may_be_title |= self._delimiter is None and likely not in header
             self._delimiter = delimiter = self._delimiter or (likely if likely in header else ",")
             self._is_spaced = 0 < header.count(delimiter) == header.count(f"{delimiter} ")
         rows = csv.reader(lines, delimiter=self._delimiter or ",", strict=True, skipinitialspace=self._is_spaced)
         try:
             for cells in rows if self._delimiter or is_last else ():
                 if (content := self._content(cells)) is not None:
+                    if self._may_be_title and set(_unquoted_row(lines[taken : rows.line_num])) & set(_DELIMITERS):
+                        problem = "the header has one column, and this row has delimiters"
+                        raise BadLine(self.line, f"{problem} -> {_HEADER_ADVICE}")
                     yield Document(self.line, dump(content), content)
                 taken, self.line = rows.line_num, self.line + rows.line_num - taken
         except csv.Error as error:
@@ -284,7 +302,7 @@ class CsvSplitter:
         """Return None for the header and for an empty row."""
         if not (text := "".join(cells)).strip():
             return None
-        _check_encoding(text, self.line)
+        check_encoding(text, self.line)
         if not self._names:
             self._read_header(cells)
             return None

@@ -1,32 +1,38 @@
-"""Converts bytes, which arrive in pieces, to UTF-8, and splits them into lines. No I/O."""
+"""Decodes bytes, which arrive in pieces, and splits them into lines. No I/O."""
 
 import codecs
-from typing import Final
-
-_MARKS: Final = (codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 
 
-class Utf8Converter:
-    """Strips a byte-order mark, which Windows programs often write, and converts UTF-16 to UTF-8."""
+class TextDecoder:
+    """Decodes `encoding`, by default UTF-8, and drops a byte-order mark. Raises ValueError.
 
-    def __init__(self) -> None:
-        #: The first bytes, or None once it is known whether they are a mark.
-        self._head: bytes | None = b""
-        self._decoder: codecs.IncrementalDecoder | None = None
+    Undecodable bytes become surrogates, so that an error can name their line.
+    """
 
-    def feed(self, chunk: bytes, *, is_last: bool) -> bytes:
-        """Raises ValueError."""
-        if self._head is not None:
-            self._head = head = self._head + chunk
-            if not is_last and any(mark != head and mark.startswith(head) for mark in _MARKS):
-                return b""
-            self._head, chunk = None, head.removeprefix(codecs.BOM_UTF8)
-            if head.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-                self._decoder = codecs.getincrementaldecoder("utf-16")()
+    def __init__(self, encoding: str | None) -> None:
         try:
-            return chunk if self._decoder is None else self._decoder.decode(chunk).encode()
+            # This also refuses codecs such as base64, which are no encodings of text.
+            "a".encode(encoding or "utf-8")
+        except (LookupError, ValueError):
+            raise ValueError(f"{encoding!r} is not an encoding such as cp1252 or utf-16") from None
+        self._encoding = encoding or "utf-8-sig"
+        self._decoder = codecs.getincrementaldecoder(self._encoding)("surrogateescape")
+        # A codec such as utf-16-le keeps the mark.
+        self._mark = "\ufeff" if encoding else ""
+
+    def feed(self, chunk: bytes, *, is_last: bool) -> str:
+        try:
+            text = self._decoder.decode(chunk, is_last)
         except UnicodeError:
-            raise ValueError("the input starts with a UTF-16 byte-order mark but is not valid UTF-16") from None
+            raise ValueError(f"the input is not valid {self._encoding} -> name its encoding with --encoding") from None
+        if text:
+            text, self._mark = text.removeprefix(self._mark), ""
+        return text
+
+
+def utf8_of(text: str) -> bytes:
+    """Return the text as UTF-8, with the bytes that `TextDecoder` could not decode as they were."""
+    return text.encode(errors="surrogateescape")
 
 
 class LineSplitter:

@@ -60,11 +60,19 @@ class Arguments:
         """Return a list of [name, string or null], in which a name may repeat, or the items of such an object."""
         if not isinstance(self._values.get(name), list):
             return list(self.texts(name).items())
-        return [(_text(name, key), None if value is None else _text(name, value)) for key, value in self._pairs(name)]
+        return [
+            (_text(name, key), None if value is None else _text(name, value)) for key, value in self._lists(name, 2)
+        ]
+
+    def rows(self, name: str, width: int) -> list[list[str | None]]:
+        """Return a list of lists, each with `width` strings or nulls."""
+        return [[None if each is None else _text(name, each) for each in row] for row in self._lists(name, width)]
 
     def positions(self, name: str) -> list[tuple[int, int]]:
         """Return a list of [partition, offset]."""
-        return [(_number(name, key, 0, INT32_MAX), _number(name, at, 0, _INT64_MAX)) for key, at in self._pairs(name)]
+        return [
+            (_number(name, key, 0, INT32_MAX), _number(name, at, 0, _INT64_MAX)) for key, at in self._lists(name, 2)
+        ]
 
     def offsets(self, name: str) -> dict[int, int]:
         """Return an object that maps partition numbers to offsets."""
@@ -75,10 +83,10 @@ class Arguments:
         """Return an object whose values are whole numbers."""
         return {_text(name, key): _number(name, value, 0, _INT64_MAX) for key, value in self._object(name).items()}
 
-    def _pairs(self, name: str) -> list[list[Any]]:
+    def _lists(self, name: str, width: int) -> list[list[Any]]:
         items = self._values.get(name)
-        if not isinstance(items, list) or not all(isinstance(item, list) and len(item) == 2 for item in items):
-            raise BadRequest(f"{name} must be a list of pairs")
+        if not isinstance(items, list) or not all(isinstance(item, list) and len(item) == width for item in items):
+            raise BadRequest(f"{name} must be a list of {'pairs' if width == 2 else f'lists of {width} items'}")
         return items
 
     def _object(self, name: str) -> Mapping[str, Any]:

@@ -28,8 +28,9 @@ async def find_hidden(
     async def is_denied(topic: str) -> bool:
         return await _is_any_denied(source, [topic])
 
+    hidden = []
     if options.topics.names is None and await _is_any_denied(source, [_UNUSED_TOPIC, *_denied_names(acls, options)]):
-        note(
+        hidden.append(
             "topics may be missing, because the source's ACLs do not let this user describe all topics -> grant "
             "Describe on all topics, or name each topic with --topic"
         )
@@ -38,7 +39,6 @@ async def find_hidden(
             f"this user may not describe {REPLAY_LEDGER} at the source, so what `blumfeld replay` or `group redrive` "
             "has sent there counts as unsent here -> if you have used them, grant Read on that topic before the switch"
         )
-    hidden = []
     if not options.skip_schemas and await is_denied(SCHEMAS):
         sentence = (
             f"schemas are neither copied nor compared, because this user may not describe {SCHEMAS} at the source; the "

@@ -119,10 +119,10 @@ class Monitor:
         interval_s = _SHORT_INTERVAL_S if time.monotonic() < self._hurry_until_s else _INTERVAL_S
         with suppress(TimeoutError):
             await asyncio.wait_for(self._wake.wait(), interval_s * self._slowdown())
+        self._wake.clear()
 
     async def sample(self) -> None:
         """Take one sample. If that fails, set `error`."""
-        self._wake.clear()
         try:
             await self._sample()
         except KafkaError as error:
@@ -144,6 +144,7 @@ class Monitor:
             before, self._history_offset, self.timeline = None, -1, Timeline()
         offsets = _Offsets(before, topics)
         time_ms = round(time.time() * 1000)
+        self.timeline.note_quorum(time_ms, is_lost=is_outage(quorum))
         await asyncio.gather(
             *(self._sample_broker(broker.node_id, topics, offsets) for broker in cluster.brokers),
             *([] if is_outage(quorum) else [self._read_history()]),

@@ -21,6 +21,10 @@ CHANGES_MAX: Final = 20
 _INCIDENTS_MAX: Final = 20
 #: A broker leaves the service at most this long after a fault.
 _CONSEQUENCE_MS: Final = 15_000
+#: An election takes less time than this. Without an active controller for longer, the cluster has an outage.
+_OUTAGE_MS: Final = 5000
+#: After a longer time without a sample, it is unknown when an outage has ended.
+_SAMPLE_GAP_MS_MAX: Final = 30_000
 _SHUT_DOWN: Final = "shut down"
 #: The decisions with which a broker leaves the service, and their words in an incident.
 _DEPARTURES: Final = {"is fenced": "failed", "is shutting down": _SHUT_DOWN, "has a full disk": "ran out of disk space"}
@@ -81,6 +85,12 @@ class Timeline:
         self._shutdowns: dict[int, Incident] = {}
         #: The time, node and title of each fault that the user caused.
         self._faults: deque[tuple[int, int, str]] = deque(maxlen=_INCIDENTS_MAX)
+        #: Since when no active controller has been seen, and whether an event reports that.
+        self._lost_ms: int | None = None
+        self._is_loss_reported = False
+        #: When the latest outage ended, until the decisions from before that time have been added.
+        self._recovered_ms = 0
+        self._sampled_ms = 0
 
     @property
     def incidents(self) -> list[Incident]:
@@ -96,6 +106,25 @@ class Timeline:
     def add_fault(self, time_ms: int, node_id: int, title: str) -> None:
         self._faults.append((time_ms, node_id, title))
 
+    def note_quorum(self, time_ms: int, *, is_lost: bool) -> None:
+        """Take the result of one sample. An outage gets an event for its beginning, and one for its end."""
+        is_continuous, self._sampled_ms = time_ms - self._sampled_ms <= _SAMPLE_GAP_MS_MAX, time_ms
+        if is_lost:
+            if self._lost_ms is None:
+                self._lost_ms = time_ms
+            elif time_ms - self._lost_ms >= _OUTAGE_MS and not self._is_loss_reported:
+                title = "the controllers have lost their quorum, so no leader can change"
+                self.add(self._lost_ms, Source.OBSERVATION, title)
+                self._is_loss_reported = True
+            return
+        if self._lost_ms is not None and self._is_loss_reported:
+            after = f"{round((time_ms - self._lost_ms) / 1000):,} s" if is_continuous else "an unknown time"
+            self.add(time_ms, Source.OBSERVATION, f"the controllers have a quorum again, after {after}")
+            # Without an earlier decision, the next decisions are the whole history from before the outage.
+            if is_continuous and any(each.source is Source.DECISION for each in self.events):
+                self._recovered_ms = time_ms
+        self._lost_ms, self._is_loss_reported = None, False
+
     def add(self, time_ms: int, source: Source, title: str, changes: Sequence[Change] = ()) -> None:
         shown = tuple(changes[:CHANGES_MAX])
         event = Event(time_ms=time_ms, source=source, title=title, changes=shown, omitted=len(changes) - len(shown))
@@ -103,9 +132,14 @@ class Timeline:
         del self.events[:-EVENTS_MAX]
 
     def add_decisions(self, decisions: Iterable[Decision]) -> None:
-        """Add one event per metadata entry. Its title is the first cause, and new leaders are listed first."""
+        """Add one event per metadata entry. Its title is the first cause, and new leaders are listed first.
+
+        A decision has the time of its proposal. One that is first seen after an outage has waited for the quorum, and
+        gets the time at which the outage ended.
+        """
+        recovered_ms, self._recovered_ms = self._recovered_ms, 0
         for _, group in groupby(decisions, key=lambda decision: decision.offset):
-            entry = list(group)
+            entry = [replace(each, timestamp_ms=max(each.timestamp_ms, recovered_ms)) for each in group]
             title = _title(entry[0])
             self._find_incident(entry)
             entry.sort(key=_display_order)

@@ -10,8 +10,16 @@ from cluster.records.record import Headers
 
 _ERROR_CHARS_MAX: Final = 1000
 _TOPIC_CHARS_MAX: Final = 250
-#: The UUIDs and numbers in an error, which differ between records that failed for one reason.
-_IDS: Final = re.compile(r"\b(?:[0-9a-fA-F]{8}(?:-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}|[0-9]+)\b")
+#: The UUIDs and numbers in an error, which differ between records that failed for one reason. A unit may follow.
+_IDS: Final = re.compile(
+    r"\b(?:[0-9a-fA-F]{8}(?:-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}\b|[0-9]+(?:\.[0-9]+)*(?=[a-zA-Zµ]{0,3}\b))"
+)
+#: The codes that name a reason: after a word such as `HTTP` or `errno`, or an HTTP status before its phrase.
+_CODES: Final = re.compile(
+    r"(?i:\b(?:HTTP(?:/[0-9.]+)?|status|code|errno|error|SQLSTATE|ORA)\b[-_ :=(\[]{1,3}[0-9]{1,5}\b(?![-.]\w))"
+    r"|\b[45][0-9]{2}(?= [A-Z][a-z])"
+)
+_CODES_OR_IDS: Final = re.compile(f"({_CODES.pattern})|{_IDS.pattern}")
 #: What Spring writes before the message of the cause.
 _LISTENER: Final = re.compile(rb"\A(?:Listener (?:method '[^']*' threw exception|failed); )+")
 
@@ -23,27 +31,30 @@ class _Convention(NamedTuple):
     infix: str
     #: The parts of the error. Each is the first of its headers that the record has.
     error: tuple[tuple[str, ...], ...]
+    #: The headers that can name the group or the connector that has failed.
+    group: tuple[str, ...]
     has_binary_numbers: bool = False
     #: The beginnings of all headers that the writer adds, unless that is the prefix.
     added: tuple[str, ...] = ()
 
 
-_SHARE_GROUP: Final = _Convention("__dlq.errors.", "", (("exception", "message"),))
+_SHARE_GROUP: Final = _Convention("__dlq.errors.", "", (("exception", "message"),), ("group", "consumer.group"))
 #: `Consumer.run` writes the same headers, with this one in place of `group`.
 _CONSUMER_GROUP: Final = "__dlq.errors.consumer.group"
 _SPRING_ERROR: Final = (
     ("exception-cause-fqcn", "exception-fqcn", "key-exception-fqcn"),
     ("exception-message", "key-exception-message"),
 )
+_SPRING_GROUP: Final = ("original-consumer-group", "dlt-original-consumer-group")
 #: With `retry_topic-attempts`, a record that is sent back would get no further retries.
 _SPRING_ADDED: Final = ("kafka_dlt-", "kafka_original-", "kafka_exception-", "kafka_key-exception-", "retry_topic-")
 _CONVENTIONS: Final = (
     _SHARE_GROUP,
     # DeadLetterPublishingRecoverer, and @RetryableTopic.
-    _Convention("kafka_dlt-", "original-", _SPRING_ERROR, True, _SPRING_ADDED),
-    _Convention("kafka_", "original-", _SPRING_ERROR, True, _SPRING_ADDED),
-    _Convention("__connect.errors.", "", (("exception.class.name",), ("exception.message",))),
-    _Convention("__streams.errors.", "", (("exception",), ("message",))),
+    _Convention("kafka_dlt-", "original-", _SPRING_ERROR, _SPRING_GROUP, True, _SPRING_ADDED),
+    _Convention("kafka_", "original-", _SPRING_ERROR, _SPRING_GROUP, True, _SPRING_ADDED),
+    _Convention("__connect.errors.", "", (("exception.class.name",), ("exception.message",)), ("connector.name",)),
+    _Convention("__streams.errors.", "", (("exception",), ("message",)), ()),
 )
 
 
@@ -68,18 +79,20 @@ class DeadLetter(NamedTuple):
     header_prefixes: tuple[str, ...]
     whole_error: bytes = b""
     log: OriginLog | None = None
+    #: The group or the connector that has failed, or empty if no header names one.
+    group: str = ""
 
     @property
     def error_pattern(self) -> str:
-        """The error with `#` in place of its numbers."""
-        return _IDS.sub("#", self.error)
+        """The error with `#` in place of its numbers, except its status and error codes."""
+        return _pattern(self.error)
 
     def has_error(self, part: str) -> bool:
         """Return whether the error has this text, as it is shown or anywhere in its whole text."""
         if part in self.error or part in self.error_pattern:
             return True
         whole = self.whole_error.decode(errors="replace")
-        return part in whole or ("#" in part and part in _IDS.sub("#", whole))
+        return part in whole or ("#" in part and (part in _pattern(whole) or part in _IDS.sub("#", whole)))
 
     def own_headers(self, record: ConsumerRecord) -> Headers:
         return tuple(header for header in record.headers if not header[0].startswith(self.header_prefixes))
@@ -87,6 +100,10 @@ class DeadLetter(NamedTuple):
     def lacks_copy(self, record: ConsumerRecord) -> bool:
         """Return whether the dead letter only names its record."""
         return self.share_group is not None and record.key is None and record.value is None
+
+
+def _pattern(text: str) -> str:
+    return _CODES_OR_IDS.sub(lambda found: found[1] or "#", text)
 
 
 def dead_letter_of(record: ConsumerRecord) -> DeadLetter | None:
@@ -107,7 +124,9 @@ def dead_letter_of(record: ConsumerRecord) -> DeadLetter | None:
         origin = TopicPartition(topic[:_TOPIC_CHARS_MAX].decode(errors="replace"), partition)
         is_share_group = convention is _SHARE_GROUP and _CONSUMER_GROUP not in headers
         group, log = _share_group(headers) if is_share_group else (None, None)
-        return DeadLetter(origin, offset, error, group, convention.added or (prefix,), b": ".join(parts), log)
+        failed = next(filter(None, (headers.get(prefix + name) for name in convention.group)), b"")
+        name = failed[:_TOPIC_CHARS_MAX].decode(errors="replace")
+        return DeadLetter(origin, offset, error, group, convention.added or (prefix,), b": ".join(parts), log, name)
     return None
 
 

@@ -1,4 +1,4 @@
-"""What a replay would send, grouped by destination and error. No I/O."""
+"""What a replay would send, grouped by destination, error and failed group. No I/O."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -21,6 +21,8 @@ class Kind(NamedTuple):
 
     destination: str
     error: str | None
+    #: The group or the connector that has failed, if a header names one.
+    group: str = ""
 
 
 @dataclass(slots=True, kw_only=True)

@@ -68,6 +68,8 @@ _READING: Final[dict[str, Setting]] = {
 _WRITING: Final[dict[str, Setting]] = {
     "acks": "all",
     "enable.idempotence": True,
+    # A record may have fitted its topic only because it was compressed.
+    "compression.type": "gzip",
     "max.request.size": 100 * 2**20,
     "max.block.ms": 20_000,
     "transaction.timeout.ms": _TRANSACTION_TIMEOUT_MS,
@@ -94,6 +96,8 @@ class Choice:
     #: Parts of a dead letter's error, or of its pattern. The error must have all of them.
     errors: Sequence[str] = ()
     origin: str | None = None
+    #: The group or the connector that has failed.
+    group: str | None = None
     #: None for all.
     kinds: Collection[Kind] | None = None
     #: Set by `group redrive`, which reports a dead letter without its original only once.
@@ -400,9 +404,10 @@ class Replay:
                 for record in records:
                     letter = dead_letter_of(record)
                     origin = letter.origin.topic if letter else ""
-                    kind = Kind(choice.to or origin, letter.error_pattern if letter else "")
+                    kind = Kind(choice.to or origin, *((letter.error_pattern, letter.group) if letter else ("", "")))
                     if (
                         choice.origin in (None, origin)
+                        and choice.group in (None, kind.group)
                         and all(letter.has_error(part) if letter else not part for part in choice.errors)
                         and choice.share_group in (None, letter and letter.share_group)
                         and (choice.kinds is None or kind in choice.kinds)
@@ -510,8 +515,8 @@ class Replay:
     def _selection_notes(self) -> list[str]:
         choice = self._choice
         notes = choice.wanted.notes() + choice.wanted.undecoded_notes() + (self._times.notes() if self._times else [])
-        if (choice.errors or choice.origin is not None) and not self.plan.groups:
-            notes.append("no dead letter has this error and origin -> omit --error and --origin to see the groups")
+        if (choice.errors or choice.origin is not None or choice.group is not None) and not self.plan.groups:
+            notes.append("no dead letter has this error, origin and group -> omit those filters to see all of them")
         if self._unfiltered:
             letters = count(self._unfiltered, "dead letter")
             notes.append(f"the filters saw no key and value of {letters} without a copy, for lack of the original")

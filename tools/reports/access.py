@@ -33,6 +33,8 @@ _REASONS: Final = {
 _ON_TOPIC_OR_CLUSTER: Final = (AclOperation.CREATE, AclOperation.IDEMPOTENT_WRITE)
 #: A producer needs these before it sends a record.
 _OF_A_TOPIC_LOOKUP: Final = (AclOperation.DESCRIBE, AclOperation.CREATE)
+#: What `acl add --producer` allows on a topic.
+_OF_A_PRODUCER: Final = (AclOperation.WRITE, *_OF_A_TOPIC_LOOKUP)
 #: What consumers and transactional producers need after Describe. Each of these operations includes Describe.
 _IMPLYING_DESCRIBE: Final = {
     AclResourceType.TOPIC: AclOperation.READ,
@@ -120,15 +122,28 @@ def cures_by_purpose(check: AccessCheck, writes: Iterable[AccessCheck]) -> list[
             for each in writes
             for command in (cures(each) if each.entries else [producing(each.access.resource_name)])
         ] or [("to write, with the producer's topic as TOPIC", producing("TOPIC"))]
-    entries = curing_entries(check)
+    return [
+        (purpose, command)
+        for purpose, entries in entries_by_purpose(check)
+        for command in ([producing(access.resource_name)] if _is_for_producer(entries) else map(_cure_command, entries))
+    ]
+
+
+def entries_by_purpose(check: AccessCheck) -> list[tuple[str, list[Acl]]]:
+    """Return the alternatives to `curing_entries` that also allow the client's next request, and then those entries."""
+    access, entries = check.access, curing_entries(check)
     if not entries or check.reason is AccessReason.DENY_ENTRY:
-        return [("to allow it", command) for command in cures(check)]
+        return [("to allow it", entries)] if entries else []
     wider = []
     if access.resource_type is AclResourceType.TOPIC and access.operation in _OF_A_TOPIC_LOOKUP:
-        wider.append(("to write", producing(access.resource_name)))
+        wider.append(("to write", [replace(entries[0], operation=each) for each in _OF_A_PRODUCER]))
     if access.operation is AclOperation.DESCRIBE and (operation := _IMPLYING_DESCRIBE.get(access.resource_type)):
-        wider.append((f"to {_name(operation)}", _cure_command(replace(entries[0], operation=operation))))
-    return [*wider, (f"only to {_name(access.operation)}" if wider else "to allow it", _cure_command(entries[0]))]
+        wider.append((f"to {_name(operation)}", [replace(entries[0], operation=operation)]))
+    return [*wider, (f"only to {_name(access.operation)}" if wider else "to allow it", entries)]
+
+
+def _is_for_producer(entries: list[Acl]) -> bool:
+    return tuple(each.operation for each in entries if each.permission is Permission.ALLOW) == _OF_A_PRODUCER
 
 
 def entry_as_json(acl: Acl) -> dict[str, str]:

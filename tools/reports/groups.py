@@ -37,6 +37,8 @@ class LagView:
     ages: Mapping[TopicPartition, int]
     #: The partitions with records that the lag leaves out, because the group has no position there.
     left_out: Collection[TopicPartition] = ()
+    #: The upper bound of the total lag, or None if it is unknown.
+    total_max: int | None = None
 
 
 def summary_sentences(
@@ -64,12 +66,21 @@ def summary_sentences(
     unknown_end = [each.partition for each in lags if each.end is None]
     if unknown_end:
         sentences.append(f"the end offset of {format_partitions(unknown_end)} is unknown: deleted, or without a leader")
-    sentences += _left_out_sentences(left_out)
+    sentences += beyond_end_sentences(lags) + _left_out_sentences(left_out)
     if behind := [each for each in lags if each.deleted_unread]:
         offsets = count(sum(each.deleted_unread for each in behind), "offset")
         partitions = format_partitions(each.partition for each in behind)
         sentences.append(f"the lag includes {offsets} of {partitions} that the log deleted before the group read them")
     return sentences
+
+
+def beyond_end_sentences(lags: Sequence[PartitionLag]) -> list[str]:
+    if not (beyond := [each.partition for each in lags if each.is_beyond_end]):
+        return []
+    return [
+        f"the lag of {format_partitions(beyond)} is unknown, because the committed offset is beyond the end of the "
+        "log; the group may skip records -> move it with blumfeld group seek"
+    ]
 
 
 def _left_out_sentences(left_out: Collection[TopicPartition]) -> list[str]:
@@ -111,6 +122,7 @@ def lag_json(view: LagView) -> dict[str, Any]:
         "group": view.group.group_id,
         "state": view.group.state,
         "total_lag": total_lag(view.lags),
+        "total_lag_max": view.total_max,
         "is_partial": is_partial(view.lags, view.left_out),
         "oldest_unread_ms": max(view.ages.values(), default=None),
         "partitions": [

@@ -105,7 +105,8 @@ def _as_text(value: Any) -> Any:
 
 @_on_instance
 async def delete_instance(call: Call, instance: Instance) -> None:
-    await instance.commit_if_automatic()
+    # The last response may have been lost, so only what earlier reads have confirmed is committed.
+    await instance.wait_for_automatic_commit()
     await call.instances.remove(_key(call))
 
 

@@ -300,6 +300,10 @@ class Instance(RebalanceListener):
                 self._committing = asyncio.create_task(self._commit_due(), name="commit of the REST proxy")
             await asyncio.wait([self._committing], timeout=wait_s)
 
+    async def wait_for_automatic_commit(self) -> None:
+        if self._committing is not None:
+            await asyncio.wait([self._committing])
+
     async def _commit_due(self) -> None:
         while self._due and self._due != self._committed:
             due, self._due = self._due, {}

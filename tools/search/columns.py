@@ -13,6 +13,8 @@ _COLUMNS_MAX: Final = 200
 _PLACE: Final = ("topic", "partition", "offset", "timestamp")
 #: A spreadsheet runs a cell that begins like this, also with the full-width forms of the signs.
 _FORMULA: Final = re.compile(r"[\t\r\n]|\s*[-+=@－＋＝＠]")
+#: A spreadsheet drops the leading zeros of a number and keeps 15 digits, so other digits are quoted as text.
+_WHOLE_NUMBER: Final = re.compile(r"0|[1-9][0-9]{0,14}")
 _NEGATIVE_NUMBER: Final = re.compile(r"-[0-9]+(\.[0-9]+)?([eE][-+]?[0-9]+)?")
 
 
@@ -29,14 +31,15 @@ class Columns:
             raise FilterError(f"there are more than {_COLUMNS_MAX} columns -> export JSON instead")
         self.paths = paths
         compiled = [_compile(path) for path in paths]
-        self._parts = {part for part, _ in compiled}
+        #: The parts of a record that the paths read, such as `key` and `value`.
+        self.parts = {part for part, _ in compiled}
         self._readers = [read for _, read in compiled]
         self._unseen = dict(enumerate(paths))
         self._has_records = False
 
     def cells(self, record: ConsumerRecord, null: str | None = "null") -> list[str | None]:
         """Return the text at each path, or None if the record lacks the path."""
-        content = content_of(record, self._parts)
+        content = content_of(record, self.parts)
         found = [read(content) for read in self._readers]
         if self._unseen:
             self._unseen = {number: path for number, path in self._unseen.items() if found[number] is MISSING}
@@ -88,6 +91,6 @@ def csv_row(cells: Iterable[str | None]) -> bytes:
 def _csv_cell(text: str | None) -> str:
     if text is None:
         return ""
-    if (text.isascii() and text.isdigit()) or _NEGATIVE_NUMBER.fullmatch(text):
+    if _WHOLE_NUMBER.fullmatch(text) or _NEGATIVE_NUMBER.fullmatch(text):
         return text
     return '"' + ("'" if _FORMULA.match(text) else "") + text.replace('"', '""') + '"'

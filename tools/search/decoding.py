@@ -3,7 +3,7 @@
 import asyncio
 import threading
 import time
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Final, NamedTuple
 
 from client.consumer.record_reader import ConsumerRecord
@@ -12,6 +12,7 @@ from client.schemas.records.decodings import WITH_REGISTRY, plain_text
 from tools.registry_target import RegistryTarget
 from tools.reports.records import render_json
 from tools.search.selection import Selection
+from tools.search.undecoded import NotDecoded, Problem, describe_failure, problem_of
 
 
 class Plain(NamedTuple):
@@ -36,6 +37,13 @@ class DecodedRecord(NamedTuple):
         if self is NOT_DECODED:
             return record
         return record._replace(key=readable(record.key, self.key), value=readable(record.value, self.value))
+
+    def require(self, record: ConsumerRecord, fields: Collection[str]) -> None:
+        """Raise NotDecoded if decoding has failed for any of these fields."""
+        for field, outcome in self._asdict().items() if self is not NOT_DECODED else ():
+            if field in fields and isinstance(outcome, Problem) and outcome.is_failure:
+                advice = f"for the stored bytes, read the {field}s as text or hex"
+                raise NotDecoded(f"{describe_failure(record, field, outcome)} -> {advice}")
 
     def json_line(self, record: ConsumerRecord) -> bytes:
         """Return the stored `record` as `consume --json` prints it."""
@@ -84,13 +92,27 @@ class RecordDecoding:
         return await asyncio.to_thread(self._decode_all, records, *decodings) if records else []
 
     async def select(
-        self, records: Sequence[ConsumerRecord], wanted: Selection, decodings: Decodings, limit: int | None = None
+        self,
+        records: Sequence[ConsumerRecord],
+        wanted: Selection,
+        decodings: Decodings,
+        limit: int | None = None,
+        *,
+        required: Collection[str] | None = None,
     ) -> list[Match]:
-        """Return the records that match once they are decoded, up to `limit`. Raises ConfigError."""
-        return await asyncio.to_thread(self._select, records, wanted, decodings, limit) if records else []
+        """Return the records that match once they are decoded, up to `limit`. Raises ConfigError.
+
+        With `required`, raises NotDecoded for these fields of a match, and for the fields that the filters read.
+        """
+        return await asyncio.to_thread(self._select, records, wanted, decodings, limit, required) if records else []
 
     def _select(
-        self, records: Sequence[ConsumerRecord], wanted: Selection, decodings: Decodings, limit: int | None
+        self,
+        records: Sequence[ConsumerRecord],
+        wanted: Selection,
+        decodings: Decodings,
+        limit: int | None,
+        required: Collection[str] | None,
     ) -> list[Match]:
         matches = []
         for number, decoded in enumerate(self._decode_all(records, *decodings)):
@@ -98,7 +120,9 @@ class RecordDecoding:
             if decoded is not NOT_DECODED:
                 shown = decoded.applied_to(record)
                 wanted.count_undecoded({part: it for part, it in decoded._asdict().items() if isinstance(it, str)})
+                decoded.require(record, () if required is None else wanted.fields)
             if wanted.matches(shown):
+                decoded.require(record, required or ())
                 matches.append(Match(number, record, decoded))
                 if len(matches) == limit:
                     break
@@ -132,4 +156,4 @@ class RecordDecoding:
                 return "no schema registry is known" if decoding == "schema" else None
             return self._decoders[field].decode(data, record.headers, record.topic, is_certain=decoding == "schema")
         except ValueError as error:
-            return str(error)
+            return problem_of(error, data, decoding)

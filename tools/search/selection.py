@@ -2,7 +2,7 @@
 
 import re
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
 from client.consumer.record_reader import ConsumerRecord
@@ -63,6 +63,8 @@ class Selection:
             "value": bool(texts or self._fields or "value" in parts),
         }
         self._reads_key, self._reads_value = self._reads.values()
+        #: Which of `key` and `value` the filters read.
+        self.fields = [field for field, is_read in self._reads.items() if is_read]
 
     def matches(self, record: ConsumerRecord) -> bool:
         """The caller has decoded the key and the value."""
@@ -76,7 +78,7 @@ class Selection:
                 return False
         return True
 
-    def count_undecoded(self, problems: dict[str, str]) -> None:
+    def count_undecoded(self, problems: Mapping[str, str]) -> None:
         """Count a record if the filters read its `key` or `value`, and `problems` says why that is not decoded."""
         for part, problem in problems.items():
             if self._reads[part]:

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Mapping
+from decimal import Decimal
 from typing import Final
 
 from cluster.config.values import did_you_mean
@@ -13,6 +14,7 @@ from cluster.security.quotas import (
     PRODUCER_BYTE_RATE,
     REQUEST_PERCENTAGE,
 )
+from tools.names import check_name, check_user_name
 
 _NAMES: Final = (
     PRODUCER_BYTE_RATE,
@@ -42,7 +44,18 @@ def parse_limit(name: str, text: str) -> float:
         expected = "bytes per second, such as 500000, 500k or 2Mi" if "byte" in name else "a number"
         raise QuotaError(f"{name}={text!r} is not valid: expected {expected}")
     unit = (1024 if match[3] else 1000) ** _UNITS[match[2].lower()] if match[2] else 1
-    return float(match[1]) * unit
+    return float(Decimal(match[1]) * unit)
+
+
+def check_entity(entity: Mapping[str, str | None], limits: Mapping[str, float | None]) -> None:
+    """Refuse to set a limit for a name that no client has. Raises ConfigError."""
+    if all(value is None for value in limits.values()):
+        return
+    for kind, name in entity.items():
+        if name is not None and kind == "user":
+            check_user_name(name)
+        elif name is not None:
+            check_name(kind, name)
 
 
 def entity_text(entity: Mapping[str, str | None]) -> str:

@@ -1,8 +1,8 @@
-"""Empties or compacts a topic at once. Neither changes a config, so an interrupted call leaves nothing to undo."""
+"""Compacts a topic at once. That changes no config, so an interrupted call leaves nothing to undo."""
 
 from typing import TypeVar
 
-from client.admin.admin import HIGH_WATERMARK, Admin, ConfigResource, ResourceType
+from client.admin.admin import ConfigResource, ResourceType
 from client.errors import ClientError, failure
 from client.offsets import LATEST
 from cluster.errors import ErrorCode, KafkaError
@@ -14,6 +14,7 @@ from cluster.wire.messages.topics import (
     DeleteRecordsRequest,
     DeleteRecordsTopic,
 )
+from tools.changes.topics import TopicChanges
 from tools.test_support.waiting import wait_until
 
 T = TypeVar("T")
@@ -25,7 +26,7 @@ def checked(result: T | KafkaError) -> T:
     return result
 
 
-class TopicAdmin(Admin):
+class TopicAdmin(TopicChanges):
     """Its methods raise KafkaError."""
 
     async def partitions(self, topic: str) -> list[TopicPartition]:
@@ -43,12 +44,6 @@ class TopicAdmin(Admin):
             response = await self._call(broker.node_id, MetadataRequest(topics=None), deadline)
             topics |= {each.topic_id: each.name for each in response.topics if each.name and not each.is_internal}
         return topics
-
-    async def clear(self, topic: str) -> None:
-        """Delete all records. In Apache Kafka this fails for a topic that is only compacted."""
-        ends = dict.fromkeys(await self.partitions(topic), HIGH_WATERMARK)
-        for result in (await self._delete_before(ends, self._cluster.deadline(), even_if_compacted=True)).values():
-            checked(result)
 
     async def compact(self, topic: str, timeout_ms: int) -> None:
         """Return once every in-sync replica has compacted the present records. Also raises TimeoutError."""

@@ -68,16 +68,20 @@ function accessFields(operations) {
   return [user, field("Resource", kind), name, field("Operation", operation), group];
 }
 
-/** Show the cure of a denied access, and apply exactly the entries that were shown. */
-function confirmCure({ access, entries, cures }, done) {
-  const isRemoval = entries[0].permission === "DENY";
+/** Show the fixes of a denied access, and apply exactly the entries that were shown. */
+function confirmCure({ access, fixes }, done) {
+  const isRemoval = fixes[0].entries[0].permission === "DENY";
   const effect = isRemoval
     ? "These entries are removed, for every client that they apply to. The client may then still need an allow entry."
-    : "This entry is added. Any client can cause a denial, so allow only what you expect of this user.";
-  const content = [h("p", access), h("p.muted", effect), entriesTable(entries), h("pre", cures.join("\n"))];
-  dialog("Fix the denial", isRemoval ? "Remove" : "Allow", content, async () => {
-    await post(isRemoval ? "acls/remove" : "acls/add", { entries });
-    toast(isRemoval ? "Removed the deny entries" : "Added the entry");
+    : "These entries are added. Any client can cause a denial, so allow only what you expect of this user.";
+  const shown = h("div", entriesTable(fixes[0].entries));
+  const onchange = (event) => shown.replaceChildren(entriesTable(fixes[event.target.value].entries));
+  const purposes = fixes.map(({ purpose }, index) => [index, purpose]);
+  const choice = fixes.length > 1 && field("The client needs", select("fix", purposes, 0, { onchange }));
+  const content = [h("p", access), choice, h("p.muted", effect), shown];
+  dialog("Fix the denial", isRemoval ? "Remove" : "Allow", content, async ({ fix = 0 }) => {
+    await post(isRemoval ? "acls/remove" : "acls/add", { entries: fixes[fix].entries });
+    toast(isRemoval ? "Removed the deny entries" : "Added the entries");
     done();
   });
 }
@@ -104,7 +108,7 @@ export function aclsTab({ show, guard, signal }) {
       changeButton("Add entries", () => add(view.operations), "primary"),
     ];
     const content = view.total
-      ? [table([...COLUMNS, "#Change"], view.rows.map(row)), pager(view, (page) => ask({ page }))]
+      ? [h("div.stacked", table([...COLUMNS, "#Change"], view.rows.map(row))), pager(view, (page) => ask({ page }))]
       : empty("No entries", wanted.search ? "Change the search." : "Super users need none.");
     show(card("Entries", tools, h("p.muted", "A deny entry overrides every allow entry."), content));
   }
@@ -173,7 +177,7 @@ export function denialsTab({ show, guard, signal }) {
       [format.sentence(each.why), each.cures.map((cure) => h("code.command.muted", cure))],
       format.number(each.denials),
       format.time(each.last_denied_ms),
-      each.entries.length > 0 && changeButton("Fix", () => confirmCure(each, refresh)),
+      each.fixes.length > 0 && changeButton("Fix", () => confirmCure(each, refresh)),
     ];
     const onchange = (text) => {
       filter = text.toLowerCase();

@@ -11,6 +11,8 @@ export class ApiError extends Error {
   }
 }
 
+export const hasToken = () => Boolean(localStorage.getItem(TOKEN_KEY));
+
 export const setToken = (token) => localStorage.setItem(TOKEN_KEY, token);
 
 export const get = (path, parameters = {}) => request(`api/${path}?${new URLSearchParams(parameters)}`, {});

@@ -13,6 +13,9 @@ const ORIGINS = {
   STATIC_BROKER: "from its file",
 };
 
+const AGREEMENT =
+  "If brokers have different limits or retention, all use the value that accepts or keeps the most. A topic's configuration shows the value in force.";
+
 const isDynamic = (entry) => entry.source.startsWith("DYNAMIC");
 
 const COLUMNS = [
@@ -66,7 +69,9 @@ export function brokersPage({ show, guard, signal }, broker = "") {
       filter = text;
       render();
     };
-    const originOf = (entry) => ORIGINS[entry.source];
+    const originOf = (entry) =>
+      ORIGINS[entry.source] &&
+      `${ORIGINS[entry.source]}${entry.is_agreed && entry.source === "DYNAMIC_BROKER" ? "; may not be in force" : ""}`;
     const entries = view?.configs.toSorted((a, b) => isDynamic(b) - isDynamic(a));
     show(
       heading("Brokers"),
@@ -74,6 +79,7 @@ export function brokersPage({ show, guard, signal }, broker = "") {
       failure
         ? card("Settings", null, notice("warn", failure.message))
         : view && settingsCard(`Settings of broker ${view.broker}`, entries, { filter, onchange, edit, originOf }),
+      !failure && entries?.some((entry) => entry.is_agreed) && h("p.legend", AGREEMENT),
     );
   }
 
@@ -81,7 +87,7 @@ export function brokersPage({ show, guard, signal }, broker = "") {
     const own = String(view.broker);
     const scopes = [
       ["", "all brokers that have no value of their own"],
-      [own, `broker ${own} only`],
+      ...(entry.is_agreed ? [] : [[own, `broker ${own} only`]]),
     ];
     const scopeInUse = entry.source === "DYNAMIC_BROKER" ? own : "";
     const fields = [

@@ -1,4 +1,4 @@
-// A topic's dead letters, grouped by origin and error, and the ways to send them back.
+// A topic's dead letters, grouped by origin, error and failed group, and the ways to send them back.
 
 import { get } from "./api.js";
 import { h } from "./dom.js";
@@ -7,7 +7,7 @@ import { runScan, scanRunner } from "./scan.js";
 import { inUtc, searchForm, tabAddress, visibleValues } from "./search_form.js";
 import { card, checkbox, dialog, empty, field, link, notice, table, toast } from "./widgets.js";
 
-const FIELDS = ["until", "key", "text", "where", "ignore_case"];
+const FIELDS = ["until", "error", "group", "key", "text", "where", "ignore_case"];
 const CONSEQUENCE =
   "Each record gets the current time and loses the headers of its error. Every group of its topic reads it again.";
 
@@ -77,6 +77,7 @@ export function deadLettersTab({ show, signal, query }, topic) {
         group.destination && group.obstacle && h("div.muted", format.sentence(group.obstacle.replace(" -> ", ": "))),
       ],
       group.obstacle ? group.destination || "–" : link("topics", group.destination),
+      group.group || "–",
       format.number(group.waiting),
       format.number(group.sent),
       group.first && h("a", { href: tabAddress(topic, "records", { partition, from }) }, `${partition} @ ${from}`),
@@ -113,8 +114,16 @@ export function deadLettersTab({ show, signal, query }, topic) {
         problems.length > 0 && notice("warn", ...problems),
         plan &&
           (plan.groups.some((group) => group.destination)
-            ? h("div.errors", table(["Error", "Origin", "#Waiting", "#Sent", "~#First waiting"], plan.groups.map(row)))
-            : empty("No dead letters", "No record has the headers of a share group, Spring, Connect or Streams.")),
+            ? h(
+                "div.errors",
+                table(
+                  ["Error", "Origin", "~Failed group", "#Waiting", "#Sent", "~#First waiting"],
+                  plan.groups.map(row),
+                ),
+              )
+            : FIELDS.some((name) => values[name])
+              ? empty("No dead letter matches", "Change the filters.")
+              : empty("No dead letters", "No record has the headers of a share group, Spring, Connect or Streams.")),
       ),
     );
   }

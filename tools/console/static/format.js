@@ -59,11 +59,18 @@ export function inLargerUnit(key, value) {
   return key.endsWith(".ms") && unit && count(amount / ms, unit);
 }
 
-/** Read a typed date or time without a zone in the zone of `time`, and return it in UTC. Other text is unchanged. */
+/**
+ * Read a typed date or time without a zone in the zone of `time`, and return it in UTC. Other text is unchanged, and so
+ * is a date that does not exist, which the server refuses.
+ */
 export function withZone(text) {
-  const [, date, clock] = /^(\d{4}-\d\d-\d\d)?[T ]?(\d\d:\d\d(?::\d\d(?:\.\d+)?)?)?$/.exec(text?.trim()) ?? [];
-  const parsed = new Date(`${date ?? day(new Date())}T${clock ?? "00:00"}`);
-  return (date || clock) && !Number.isNaN(parsed.getTime()) ? parsed.toISOString() : text;
+  const pattern = /^(?:(\d{4})-?(\d\d)-?(\d\d)(?:[T ](?=\d)|$))?(?:(\d\d)(?::?(\d\d)(?::?(\d\d(?:[.,]\d+)?))?)?)?$/;
+  const [, year, month, date, hours, minutes = "00", seconds = "00"] = pattern.exec(text?.trim()) ?? [];
+  // Digits alone are an offset.
+  if (!/\d[-:T ]\d/.test(text) || !(year || hours)) return text;
+  const typed = year ? `${year}-${month}-${date}` : day(new Date());
+  const parsed = new Date(`${typed}T${hours ?? "00"}:${minutes}:${seconds.replace(",", ".")}`);
+  return !Number.isNaN(parsed.getTime()) && day(parsed) === typed ? parsed.toISOString() : text;
 }
 
 export const sentence = (text) => text.replace(/^[a-z](?=[a-z]* )/, (first) => first.toUpperCase());
@@ -100,34 +107,4 @@ export function jsonTokens(text) {
     if (word === ":") return ["", ": "];
     return [words[index + 1] === ":" ? "json-key" : word[0] === '"' ? "json-string" : "json-literal", word];
   });
-}
-
-/** Return the texts at paths such as `user.city` or `items.0` in a JSON object or array, or null for other text. */
-export function jsonFields(text, paths) {
-  const words = jsonTokens(text)?.map(([, word]) => word.trim());
-  if (!words) return null;
-  return paths.map((path) => {
-    const found = path.split(".").reduce(memberOf, words).join("");
-    return found.startsWith('"') ? stringOf(found) : found || UNKNOWN;
-  });
-}
-
-/** Return the text of a JSON string. Characters that cannot be seen stay escaped. */
-const stringOf = (word) =>
-  JSON.parse(word).replace(/[\p{C}\p{Zl}\p{Zp}]/gu, (each) =>
-    each.replace(/./gs, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`),
-  );
-
-/** Return the words of one member of an object or array; none if it is missing. */
-function memberOf(words, name) {
-  const members = [[]];
-  let depth = 0;
-  for (const word of words.slice(1, -1)) {
-    if (word === "{" || word === "[") depth++;
-    if (word === "}" || word === "]") depth--;
-    if (word === "," && depth === 0) members.push([]);
-    else members.at(-1).push(word);
-  }
-  if (words[0] !== "{") return members[Number(name)] ?? [];
-  return members.findLast(([key]) => JSON.parse(key) === name)?.slice(2) ?? [];
 }

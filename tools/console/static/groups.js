@@ -59,7 +59,7 @@ const groupRow = (group) => [
 /** List all groups, or those that read `topic` with their lag in that topic. */
 export function groupsCard({ show, guard, signal }, topic) {
   let filter = fromAddress("filter");
-  const order = sorting({ Name: null, State: null, Lag: null }, () => refresh());
+  const order = sorting({ Name: null, State: null, Lag: null }, () => refresh(), { title: "Lag", descending: true });
   const onchange = (text) => {
     filter = text;
     refresh();
@@ -150,14 +150,6 @@ function deliveryCard(config) {
   };
   const rows = Object.entries(settings).map(([label, value]) => [label, label, value]);
   return card("Delivery", null, table(["Setting", "Value"], rows));
-}
-
-/** The counts are upper bounds, because compaction and transactions leave offsets without a record. */
-function describeMoves(skipped, repeated) {
-  const effects = Object.entries({ skips: skipped, repeats: repeated })
-    .filter(([, total]) => total > 0)
-    .map(([verb, total]) => `${verb} up to ${format.count(total, "record")}`);
-  return `The group ${effects.join(", and ") || "skips and repeats no records"}.`;
 }
 
 export function groupPage({ show, guard, signal }, name) {
@@ -302,23 +294,34 @@ export function groupPage({ show, guard, signal }, name) {
         h("input", { name: "to", value: "beginning", required: true }),
       ),
     ];
-    dialog(`Move the offsets of ${name}`, "Preview", fields, async (values) => {
-      const body = { ...values, name, to: format.withZone(values.to) };
-      const { moves, skipped, repeated, to_ms: toMs } = await post("group/seek", { ...body, dry_run: true });
-      const preview = [
-        toMs != null && h("p", `To the first record from ${format.moment(toMs)} on:`),
-        h("p", describeMoves(skipped, repeated)),
-        table(
-          ["Partition", "#From", "#To"],
-          moves.map((move) => [move.partition, move.partition, format.number(move.from), format.number(move.to)]),
-        ),
-      ];
-      dialog(`Move the offsets of ${name} in ${values.topic}`, "Move", preview, async () => {
-        const offsets = Object.fromEntries(moves.map((move) => [move.partition, move.to]));
-        const moved = await post("group/seek", { ...body, offsets });
-        toast(`Moved the offsets of ${format.count(moved.moves.length, "partition")}`);
-        refresh();
-      });
+    dialog(`Move the offsets of ${name}`, "Preview", fields, (values) =>
+      previewMove({ ...values, name, to: format.withZone(values.to) }),
+    );
+  }
+
+  /** `outdated` says why the last preview was not applied. */
+  async function previewMove(body, outdated) {
+    const { moves, effect, preview, to_ms: toMs } = await post("group/seek", { ...body, dry_run: true });
+    const content = [
+      outdated && notice("warn", `${outdated} -> check this new preview`),
+      toMs != null && h("p", `To the first record from ${format.moment(toMs)} on:`),
+      h("p", `${format.sentence(effect)}.`),
+      moves.some((move) => move.from == null) &&
+        h("p.muted", "Where the group has no offset, it is unknown what its members have read or would read."),
+      table(
+        ["Partition", "#From", "#To"],
+        moves.map((move) => [move.partition, move.partition, format.number(move.from), format.number(move.to)]),
+      ),
+    ];
+    dialog(`Move the offsets of ${name} in ${body.topic}`, "Move", content, async () => {
+      try {
+        await post("group/seek", { ...body, ...preview });
+      } catch (error) {
+        if (error.code === "PREVIEW_OUTDATED") return previewMove(body, error.message.split(" -> ")[0]);
+        throw error;
+      }
+      toast(`Moved the offsets of ${format.count(moves.length, "partition")}`);
+      refresh();
     });
   }
 }
@@ -332,13 +335,30 @@ export function transactionsPage({ show, guard, signal }) {
     format.duration(each.timeout_ms),
     `${each.producer_id}, epoch ${each.producer_epoch}`,
     each.partitions.slice(0, 10).join("  ") + (each.partitions.length > 10 ? " …" : ""),
+    each.state === "Ongoing" && changeButton("Abort", () => abort(each), "danger"),
   ];
+  const columns = ["Transactional id", "State", "#Open for", "~#Timeout", "~Producer", "~Partitions", "#Change"];
+  /** The warning that this user may not see all transactions, or null. Only the first request asks for it. */
+  let hidden;
+
+  function abort({ transactional_id: name, start_time }) {
+    const consequence = "None of its records will be read as committed, and its producer is fenced.";
+    confirmByName("Abort", name, consequence, async () => {
+      const { outcome } = await post("transaction/abort", { transactional_id: name, start_time });
+      toast(`The transaction ${outcome}`);
+      refresh();
+    });
+  }
+
   show(heading("Transactions"), card("Open transactions", null, h("p.muted.loading", "Loading…")));
-  poll(signal, 2000, () =>
+  const refresh = poll(signal, 2000, () =>
     guard(async () => {
-      const { transactions, total, warning } = await get("transactions");
+      const list = await get("transactions", { checks_access: hidden === undefined });
+      if (hidden === undefined) hidden = list.hidden;
+      const { transactions, total } = list;
+      const warning = list.warning ?? hidden;
       const content = transactions.length
-        ? table(["Transactional id", "State", "#Open for", "#Timeout", "Producer", "Partitions"], transactions.map(row))
+        ? table(columns, transactions.map(row))
         : total > 0 || warning
           ? empty("Unknown", "Some transactions could not be read.")
           : empty("No transaction is open", "An open transaction holds back read_committed consumers until it ends.");
@@ -354,6 +374,10 @@ export function transactionsPage({ show, guard, signal }) {
               "p.muted",
               `${transactions.length} of ${format.number(total)} are shown. For all: blumfeld transaction list`,
             ),
+          h(
+            "p.legend",
+            "Only ids that this user may describe are listed. To find and abort transactions that no coordinator knows, use blumfeld transaction hanging and blumfeld transaction abort.",
+          ),
         ),
       );
     }),

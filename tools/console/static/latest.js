@@ -5,7 +5,7 @@ import { matchActions } from "./matches.js";
 import { recordHeadings, recordRow } from "./record.js";
 import { scanRunner } from "./scan.js";
 import { columnsOf, decodingsOf, inUtc, isFiltered, searchForm, visibleValues } from "./search_form.js";
-import { card, empty } from "./widgets.js";
+import { card, empty, pager } from "./widgets.js";
 
 const FIELDS = [
   "until",
@@ -27,11 +27,11 @@ export function latestTab({ show, signal, query }, topic) {
   let result;
   load(query);
 
-  async function load(typed) {
+  async function load(typed, page = 0) {
     values = typed;
     result = null;
     actions.clear();
-    const found = await scans.run("Reading", "records/latest", { ...inUtc(typed), topic });
+    const found = await scans.run("Reading", "records/latest", { ...inUtc(typed), topic, page });
     if (!found) return;
     for (const record of found.records)
       Object.assign(record, { topic_id: found.topic_id, decodings: decodingsOf(typed) });
@@ -43,12 +43,11 @@ export function latestTab({ show, signal, query }, topic) {
     if (signal.aborted) return;
     const columns = columnsOf(values);
     const records = result?.records ?? [];
-    const first = records.length < result?.matches ? `; the first ${records.length} are shown` : "";
     const advice = isFiltered(values) ? "Filters see only the newest value of a key." : "A tombstone removes its key.";
     show(
       card(
         "The newest value of each key",
-        [result && h("span.muted", `${result.headline}${first}`), actions.exportButtons()],
+        [result && h("span.muted", result.headline), actions.exportButtons()],
         searchForm({ topic, tab: "latest", names: FIELDS, values, onsearch: load }),
         actions.view(),
         scans.view(),
@@ -56,8 +55,9 @@ export function latestTab({ show, signal, query }, topic) {
         h(
           "div.records",
           { "data-key": "records" },
-          records.map((record) => recordRow(topic, record, columns, render)),
+          records.map((record) => recordRow(topic, record, render)),
         ),
+        result && pager(result, (page) => load(values, page)),
       ),
     );
   }

@@ -1,13 +1,14 @@
 // Loads a file into a topic. The whole file is checked first, so a bad line sends nothing.
 
 import { h } from "./dom.js";
+import { encodingFields } from "./encoding.js";
 import * as format from "./format.js";
 import { preview } from "./record.js";
 import { scanRunner } from "./scan.js";
-import { changeButton, checkbox, dialog, field, select } from "./widgets.js";
+import { changeButton, dialog, field, select } from "./widgets.js";
 
 const PIECE_BYTES = 512 * 1024;
-const HEAD_BYTES = 1024;
+const HEAD_BYTES = 64 * 1024;
 const FORMATS = {
   "": "by the extension; an export by its content",
   lines: "lines: a record for each line",
@@ -50,10 +51,8 @@ export function fileLoader(topic, signal, render, onLoaded) {
     render();
   }
 
-  function askForFile() {
+  async function askForFile() {
     const input = (name, placeholder) => h("input", { name, placeholder, value: last[name], autocomplete: "off" });
-    const encode = (name, part) =>
-      checkbox(`Encode with the schema of ${topic}-${part}`, { name, checked: last[name] });
     const fields = [
       field("File", h("input", { name: "file", type: "file", required: true })),
       field("Format", select("format", Object.entries(FORMATS), last.format)),
@@ -63,7 +62,13 @@ export function fileLoader(topic, signal, render, onLoaded) {
         field("JSON columns of CSV", input("json_column", "cents, paid")),
         field("Array inside JSON", input("array", "hits.hits")),
       ),
-      h("div.tools", encode("encode", "value"), encode("encode_key", "key")),
+      h(
+        "div.fields",
+        field("Character encoding", input("encoding", "UTF-8, or cp1252, utf-16")),
+        field("Delimiter of CSV", input("delimiter", "the header's; \\t is a tab")),
+        field("Title lines of CSV", input("skip_lines", "0")),
+      ),
+      await encodingFields(topic, last, "Encode with the schema of"),
     ];
     dialog(`Load a file into ${topic}`, "Check", fields, (values) => {
       last = values;

@@ -1,7 +1,7 @@
 // The frame of the console: navigation, the health verdict, the theme and the token.
 
 import { accessPage } from "./access.js";
-import { get, poll, setToken } from "./api.js";
+import { get, hasToken, poll, setToken } from "./api.js";
 import { brokersPage } from "./brokers.js";
 import { clusterPage } from "./cluster.js";
 import { clusterName, clusterSwitcher, loadClusters } from "./clusters.js";
@@ -9,6 +9,7 @@ import { h, update } from "./dom.js";
 import { faultsPage } from "./faults.js";
 import { groupPage, groupsPage, transactionsPage } from "./groups.js";
 import { outageNotice, verdictPill } from "./health.js";
+import { mayStopWriting } from "./scan.js";
 import { subjectPage, subjectsPage } from "./schemas.js";
 import { searchPage } from "./search.js";
 import { topicPage, topicsPage } from "./topics.js";
@@ -98,7 +99,8 @@ function askForToken() {
     field("Token", h("input", { name: "token", type: "password", required: true })),
     h("button.primary", "Open"),
   );
-  main.replaceChildren(card("This console needs a token", null, advice, form));
+  const refusal = hasToken() && notice("bad", "the token is wrong, or the console has got a new one since");
+  main.replaceChildren(card("This console needs a token", null, advice, refusal, form));
 }
 
 /** Return what a page needs: functions to show content and report errors, and a signal that ends the page. */
@@ -155,7 +157,8 @@ function decodePart(part) {
 }
 
 applyTheme(localStorage.getItem(THEME_KEY));
-addEventListener("hashchange", () => {
+addEventListener("hashchange", ({ oldURL }) => {
+  if (!mayStopWriting()) return oldURL && history.replaceState(null, "", oldURL);
   navigate();
   main.focus({ preventScroll: true });
 });

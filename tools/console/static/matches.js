@@ -27,7 +27,8 @@ export function matchActions(topic, signal, valuesNow, render) {
 
   async function exportAll(extension) {
     // A browser can keep blobs on its disk, but not strings.
-    const parts = [];
+    // Excel needs a byte-order mark to read UTF-8.
+    const parts = extension === "csv" ? ["\ufeff"] : [];
     const keep = ({ text }) => parts.push(new Blob([text]));
     const result = await run("Exporting", "records/export-all", { ...request(), format: extension }, keep);
     if (!result) return;

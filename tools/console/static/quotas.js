@@ -63,7 +63,7 @@ export function quotasTab({ show, guard, signal }) {
         "Quotas",
         [search("Search the quotas", onchange), changeButton("Set a quota", create, "primary")],
         found.length
-          ? table(["For", "Limits", "#Change"], found.slice(0, ROWS_MAX).map(row))
+          ? h("div.stacked", table(["For", "Limits", "#Change"], found.slice(0, ROWS_MAX).map(row)))
           : empty("No quotas", filter ? "Change the search." : "A quota slows down a client that exceeds it."),
         found.length > ROWS_MAX &&
           h("p.muted", `The first ${ROWS_MAX} of ${format.count(found.length, "quota")}. Search for the others.`),

@@ -11,7 +11,7 @@ import { changeButton, checkbox, copy, dialog, field, notice, toast } from "./wi
 
 const PREVIEW_LENGTH = 240;
 
-/** `columns` are paths in JSON values, which take the place of the whole value. */
+/** `columns` are paths in the records, which take the place of the whole value. */
 export const recordHeadings = (columns, hasTopics) =>
   h(
     "div.record-headings",
@@ -27,7 +27,7 @@ export const recordHeadings = (columns, hasTopics) =>
   );
 
 /** The row keeps its state in `record`, and calls `render` when that changes. It names the record's own `topic`. */
-export function recordRow(topic, record, columns, render) {
+export function recordRow(topic, record, render) {
   const { partition, offset, topic_id, decodings } = record;
   const place = `${record.topic ? `${record.topic}/` : ""}${partition} @ ${offset}`;
   const ontoggle = (event) => {
@@ -81,7 +81,7 @@ export function recordRow(topic, record, columns, render) {
       h("code.key", preview(record.key)),
       h(
         "span.columns",
-        cells(record.value, columns).map((cell) => h("code", cell)),
+        cells(record).map((cell) => h("code", cell)),
       ),
       h("span.muted", format.bytes((record.key?.size ?? 0) + (record.value?.size ?? 0) + record.header_size)),
     ),
@@ -136,11 +136,10 @@ function part(label, payload) {
   );
 }
 
-/** A value that is not whole JSON is shown across all columns. */
-function cells(payload, columns) {
-  if (!payload?.text || columns.length === 0) return [preview(payload)];
-  payload.cells ??= format.jsonFields(payload.text, columns) ?? [preview(payload)];
-  return payload.cells;
+/** The server reads the columns, as it does for an export. A record that has none of them shows its value. */
+function cells({ cells, value }) {
+  const isJson = /^\s*[{[]/.test(value?.text ?? "");
+  return cells.some((cell) => cell != null || isJson) ? cells.map((cell) => cell ?? "–") : [preview(value)];
 }
 
 export function preview(payload) {

@@ -2,6 +2,7 @@
 
 import { get, poll, post } from "./api.js";
 import { h } from "./dom.js";
+import { encodingFields } from "./encoding.js";
 import * as format from "./format.js";
 import { fileLoader } from "./load_file.js";
 import { matchActions } from "./matches.js";
@@ -30,7 +31,8 @@ export function recordsTab({ show, signal, query }, topic) {
 
   startSearch(query);
   poll(signal, 1000, async () => {
-    if (following) await read(search, readNewer);
+    if (search.retry) await search.retry();
+    else if (following) await read(search, readNewer);
   });
 
   function startSearch(values, note) {
@@ -60,9 +62,11 @@ export function recordsTab({ show, signal, query }, topic) {
     render();
     try {
       await step(current);
-      current.error = null;
+      current.error = current.retry = null;
     } catch (error) {
       current.error = error.message;
+      // An outage ends by itself, and an invalid search does not.
+      current.retry = error.status === 0 || error.status >= 500 ? () => read(current, step) : null;
     }
     current.busy = current.isRunningOn = false;
     render();
@@ -141,7 +145,7 @@ export function recordsTab({ show, signal, query }, topic) {
       changeButton("Send record", sendRecord),
     ];
     const newestFirst = isNewestFirst(values);
-    const row = (each) => (isRecord(each) ? recordRow(topic, each, columns, render) : h("p.record-gap", each.gap));
+    const row = (each) => (isRecord(each) ? recordRow(topic, each, render) : h("p.record-gap", each.gap));
     const more = (label, step) =>
       h("button", { "data-key": label, "aria-disabled": busy && "true", onclick: () => runOn(search, step) }, label);
     const heldBack = response?.held_back > 0 && format.count(response.held_back, "offset");
@@ -191,8 +195,8 @@ export function recordsTab({ show, signal, query }, topic) {
     );
   }
 
-  function sendRecord() {
-    const newest = search.rows.at(-1);
+  async function sendRecord() {
+    const encoding = await encodingFields(topic, lastSent);
     const value = h("textarea", { name: "value", rows: 5 }, lastSent.value);
     const problem = h("span.muted");
     async function fillSample() {
@@ -218,17 +222,7 @@ export function recordsTab({ show, signal, query }, topic) {
         checkbox("The value is hexadecimal", { name: "hex", checked: lastSent.hex }),
         checkbox("Null value (tombstone)", { name: "tombstone" }),
       ),
-      h(
-        "div.tools",
-        checkbox(`Encode JSON with the schema of ${topic}-value`, {
-          name: "encode",
-          checked: Boolean(newest?.value?.schema),
-        }),
-        checkbox(`Encode JSON with the schema of ${topic}-key`, {
-          name: "encode_key",
-          checked: Boolean(newest?.key?.schema),
-        }),
-      ),
+      encoding,
       field("Headers, one name=value per line", h("textarea", { name: "headers", rows: 2 }, lastSent.headers)),
     ];
     dialog(`Send a record to ${topic}`, "Send", fields, async (values) => {

@@ -28,6 +28,21 @@ export async function runScan(path, body, signal, onStep = () => {}, next = () =
   return null;
 }
 
+/** The scans that write records. */
+const WRITING = ["file/load", "replay/send"];
+/** Those of them that are running. */
+const writing = new Set();
+
+/** Return true unless records are being written and the user wants that to continue. */
+export function mayStopWriting(scans = [...writing]) {
+  const running = scans.find((scan) => writing.has(scan));
+  if (!running) return true;
+  const sent = format.count(running.step?.sent ?? 0, "record");
+  return confirm(`${running.label} has not finished: ${sent} sent so far, which stay. Stop it?`);
+}
+
+addEventListener("beforeunload", (event) => writing.size > 0 && event.preventDefault());
+
 /** One scan at a time for a page, which ends with `pageSignal`. It calls `render` whenever its state changes. */
 export function scanRunner(pageSignal, render) {
   let current = { controller: new AbortController() };
@@ -39,9 +54,11 @@ export function scanRunner(pageSignal, render) {
 
     /** Return the last step, or null if the scan was stopped or has failed. */
     async run(label, path, body, onStep, next) {
+      if (!mayStopWriting([current])) return null;
       current.controller.abort();
       const scan = { label, controller: new AbortController(), isRunning: true };
       current = scan;
+      if (WRITING.includes(path)) writing.add(scan);
       changed(scan);
       const show = (step) => {
         scan.step = step;
@@ -49,16 +66,19 @@ export function scanRunner(pageSignal, render) {
         changed(scan);
       };
       const signal = AbortSignal.any([pageSignal, scan.controller.signal]);
+      signal.addEventListener("abort", () => writing.delete(scan));
       const result = await runScan(path, body, signal, show, next).catch((error) => {
         scan.error = error.message;
         return null;
       });
       scan.isRunning = false;
+      writing.delete(scan);
       changed(scan);
       return scan === current ? result : null;
     },
 
     clear() {
+      if (!mayStopWriting([current])) return;
       current.controller.abort();
       current = { controller: new AbortController() };
     },

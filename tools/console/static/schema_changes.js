@@ -50,10 +50,11 @@ function requestOf({ name, type }, values) {
 /** Without `name`, set the default. */
 export function setLevel(name, current, refresh) {
   const meaning = h("p.muted", levelInWords(current));
-  const onchange = (event) => meaning.replaceChildren(levelInWords(event.target.value));
+  const onchange = ({ target }) =>
+    meaning.replaceChildren(target.value ? levelInWords(target.value) : "The subject follows the default level.");
   const levels = select(
     "level",
-    LEVELS.map((each) => [each, each]),
+    [...LEVELS.map((each) => [each, each]), ...(name ? [["", "the default level"]] : [])],
     current,
     { onchange },
   );
@@ -62,7 +63,7 @@ export function setLevel(name, current, refresh) {
     "Set",
     [field("Level", levels), meaning],
     async ({ level }) => {
-      await post("subject/level", { name, level });
+      await post("subject/level", { name, level, is_default: !level });
       refresh();
     },
   );

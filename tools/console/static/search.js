@@ -56,7 +56,7 @@ export function searchPage({ show, signal, query }) {
         h(
           "div.records",
           { "data-key": "records" },
-          records.map((record) => recordRow(record.topic, record, columns, render)),
+          records.map((record) => recordRow(record.topic, record, render)),
         ),
       ),
     );

@@ -23,14 +23,18 @@ const INPUTS = {
   text: ["Text contains"],
   field: ["JSON field", { placeholder: "user.city=Bonn" }],
   where: ["Where", { placeholder: "@.value.status != 'paid' && @.value.cents > 5000", class: "condition" }],
+  error: ["Error contains", { placeholder: "HTTP 503" }],
+  group: ["Failed group"],
   columns: ["Columns", { placeholder: "id, user.city" }],
 };
 const SELECTS = { key_as: "Keys as", value_as: "Values as" };
 const FLAGS = { ignore_case: "Ignore case", uncommitted: "Uncommitted too" };
 /** These fields are always shown. The others are folded away until one of them has a value. */
-const COMMON = ["topics", "from", "until", "exact_key", "text"];
+const COMMON = ["topics", "from", "until", "exact_key", "text", "error", "group"];
+/** The fields that only the search page or the dead letters have. */
+const SPECIAL = ["topics", "error", "group"];
 
-export const ALL_FIELDS = Object.keys({ ...INPUTS, ...SELECTS, ...FLAGS }).filter((name) => name !== "topics");
+export const ALL_FIELDS = Object.keys({ ...INPUTS, ...SELECTS, ...FLAGS }).filter((name) => !SPECIAL.includes(name));
 
 export const isFiltered = (values) => FILTERS.some((name) => values[name]);
 

@@ -18,7 +18,9 @@ export function loadCard(load, act, isFolded) {
   const onclick = () =>
     isActive ? act("load/stop") : act("load/start", { acks: document.getElementById("acks").value });
   const label =
-    { starting: "Starting…", running: "Stop and check", checking: "Checking…" }[load.state] ?? "Start test load";
+    { starting: "Starting…", running: "Stop and check", checking: load.error ? "Give up the check" : "Checking…" }[
+      load.state
+    ] ?? "Start test load";
   const tools = h("div.tools", acks, h("button", { class: isActive || isFolded ? "" : "primary", onclick }, label));
   const frame = (...content) =>
     isFolded
@@ -58,10 +60,12 @@ export function loadCard(load, act, isFolded) {
   );
 }
 
-/** One bar per partition for the last half minute, interrupted where the partition acknowledged nothing. */
+/** One bar per partition, interrupted where it acknowledged nothing: for the last half minute, or for a finished run. */
 function lanes(load) {
-  const beginMs = load.ended_ms - LANE_MS;
-  const percent = (timeMs) => (100 * Math.max(0, timeMs - beginMs)) / LANE_MS;
+  const isRunning = load.state === "running";
+  const lengthMs = isRunning ? LANE_MS : Math.max(1, load.ended_ms - load.began_ms);
+  const beginMs = load.ended_ms - lengthMs;
+  const percent = (timeMs) => (100 * Math.max(0, timeMs - beginMs)) / lengthMs;
   const span = (from, to) => `left:${percent(from).toFixed(1)}%;right:${(100 - percent(to)).toFixed(1)}%`;
   const lane = (_, partition) => {
     const stalls = load.stalls
@@ -82,7 +86,7 @@ function lanes(load) {
     "p.legend",
     h("span", h("i.swatch.acks"), "acknowledgements"),
     h("span", h("i.swatch.gap"), "stall"),
-    h("span", "last 30 s"),
+    h("span", isRunning ? "last 30 s" : `the whole run of ${format.duration(lengthMs)}`),
   );
   return h("div.lanes", Array.from({ length: Math.min(load.partitions, 6) }, lane), legend);
 }

@@ -83,6 +83,7 @@ export function topicsPage({ show, guard, signal }) {
       State: (topic) => Number(topic.state === "ok"),
     },
     () => render({ page: 0 }),
+    {},
   );
   let topics = [];
   /** The latest samples of the topics' end offsets, oldest first. */
@@ -219,14 +220,21 @@ export function topicPage(page, name, tab = "records") {
   (Object.hasOwn(TABS, tab) ? TABS[tab] : recordsTab)({ ...page, show }, name);
 }
 
+/** Return a click handler that passes the topic's present id to `open`. A change with that id reaches no later topic. */
+const withTopicId = (name, open) => () =>
+  get("topic/identity", { name }).then(
+    ({ topic_id: topicId }) => open(topicId),
+    (error) => toast(error.message),
+  );
+
 function topicChanges(name) {
-  const grow = () => {
+  const grow = (topic_id) => {
     const fields = [
       h("p", "Records with a key may go to another partition than before. Partitions cannot be removed."),
       field("Partitions in all", h("input", { name: "partitions", type: "number", min: 2, required: true })),
     ];
     dialog(`Add partitions to ${name}`, "Add", fields, async ({ partitions }) => {
-      await post("topic/grow", { name, partitions });
+      await post("topic/grow", { name, topic_id, partitions });
       toast(`The topic ${name} has ${format.count(Number(partitions), "partition")}`);
     });
   };
@@ -234,19 +242,19 @@ function topicChanges(name) {
     name === SCHEMAS_TOPIC
       ? " The registry loses all schemas, and gives their ids to new ones: existing records become unreadable or are decoded wrongly."
       : "";
-  const clear = () =>
-    confirmByName("Empty", name, `All records are deleted. The topic and its configuration stay.${risk}`, async () => {
-      await post("topic/empty", { name });
+  const clear = (topic_id) =>
+    confirmByName("Empty", name, `All records are deleted. The topic and its configuration stay.`, async () => {
+      await post("topic/empty", { name, topic_id });
       toast(`Emptied ${name}`);
       dispatchEvent(new HashChangeEvent("hashchange"));
     });
-  const remove = () =>
+  const remove = (topic_id) =>
     confirmByName(
       "Delete",
       name,
       `The topic is deleted with all its records.${risk}`,
       async () => {
-        await post("topic/delete", { name });
+        await post("topic/delete", { name, topic_id });
         toast(`Deleted ${name}`);
         location.hash = "#/topics";
       },
@@ -256,9 +264,9 @@ function topicChanges(name) {
     "div.changes",
     menu(
       "Actions",
-      changeButton("Add partitions", grow),
-      changeButton("Empty topic", clear, "danger"),
-      changeButton("Delete topic", remove, "danger"),
+      changeButton("Add partitions", withTopicId(name, grow)),
+      changeButton("Empty topic", withTopicId(name, clear), "danger"),
+      changeButton("Delete topic", withTopicId(name, remove), "danger"),
     ),
   );
 }
@@ -276,7 +284,13 @@ function partitionsTab({ show, guard, signal }, name) {
       show(
         card(
           "Partitions",
-          [replicaLegend(), changeButton("Move a partition", () => movePartition(name))],
+          [
+            replicaLegend(),
+            changeButton(
+              "Move a partition",
+              withTopicId(name, (id) => movePartition(name, id)),
+            ),
+          ],
           view?.total
             ? [
                 h(
@@ -294,7 +308,7 @@ function partitionsTab({ show, guard, signal }, name) {
   );
 }
 
-function movePartition(name) {
+function movePartition(name, topic_id) {
   const fields = [
     h("p.muted", "The partition stays in use. A replica leaves only when the new ones have caught up."),
     field("Partition", h("input", { name: "partition", type: "number", min: 0, required: true })),
@@ -304,7 +318,7 @@ function movePartition(name) {
     ),
   ];
   dialog(`Move a partition of ${name}`, "Move", fields, async (values) => {
-    await post("topic/reassign", { ...values, name });
+    await post("topic/reassign", { ...values, name, topic_id });
     toast(`Started to move ${name}/${values.partition}`);
   });
 }
@@ -363,8 +377,9 @@ function configurationTab({ show, guard, signal }, name) {
       entry.overridden && checkbox("Reset to the cluster's default", { name: "reset" }),
     ];
     const save = settingsSaver("topic/configure");
+    const { topic_id } = topic;
     dialog(entry.name, "Save", fields, async ({ value, reset, confirmed }) => {
-      const question = await save({ name, configs: { [entry.name]: reset ? null : value } }, confirmed);
+      const question = await save({ name, topic_id, configs: { [entry.name]: reset ? null : value } }, confirmed);
       if (question) return question;
       toast(`Saved ${entry.name}`);
       refresh();

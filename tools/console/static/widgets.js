@@ -83,15 +83,18 @@ addEventListener("keydown", (event) => event.key === "Escape" && closeMenus());
 
 /**
  * The order of a table, which a click on a heading changes. `keys` maps titles to the functions that `sorted` compares.
- * Numbers begin with the largest.
+ * Numbers begin with the largest. With `initial`, the order starts as that, and is kept in the page's address.
  */
-export function sorting(keys, onchange) {
+export function sorting(keys, onchange, initial) {
+  const kept = initial && fromAddress("sort");
   const order = {
     keys,
     title: "",
     descending: false,
+    ...(kept ? { title: kept, descending: Boolean(fromAddress("descending")) } : initial),
     choose(title, isNumeric) {
       Object.assign(order, { title, descending: title === order.title ? !order.descending : isNumeric });
+      if (initial) keepInAddress({ sort: order.title, descending: order.descending });
       onchange();
     },
     sorted(items) {
@@ -200,7 +203,10 @@ export function pairs(text) {
   return lines.map((line) => [line.slice(0, line.indexOf("=")).trim(), line.slice(line.indexOf("=") + 1)]);
 }
 
-/** Open a modal form. It closes when `submit` succeeds without returning content, and shows its error or content. */
+/**
+ * Open a modal form. It closes when `submit` succeeds without returning content, and shows its error or content until
+ * one of `fields` is edited.
+ */
 export function dialog(title, action, fields, submit) {
   const outcome = h("div");
   const button = h("button.primary", action);
@@ -220,7 +226,7 @@ export function dialog(title, action, fields, submit) {
   const cluster = clusterName() && h("span.pill.accent", `Cluster ${clusterName()}`);
   const form = h(
     "form",
-    { onsubmit },
+    { onsubmit, oninput: ({ target }) => void (outcome.contains(target) || outcome.replaceChildren()) },
     h("div.bar", h("h2", title), cluster),
     fields,
     outcome,

@@ -1,0 +1,76 @@
+"""Keeps a record from the page in line with its topic: with the topic's schemas, and with the partition of its key."""
+
+from typing import Final
+
+from client.config import Setting
+from client.consumer.consumer import Consumer
+from client.producer.partitioner import partition_by_name
+from client.schemas.records.wire import split_id
+from client.schemas.registry import SchemaRegistryError
+from cluster.errors import KafkaError
+from cluster.ids import TopicPartition
+from cluster.records.record import Headers
+from tools.http.arguments import BadRequest
+from tools.registry_target import RegistryTarget
+from tools.search.key_hashes import JAVA, LIBRDKAFKA, newest_keyed_records, partitioner_of
+
+_PARTITIONS_SAMPLED: Final = 16
+_UNENCODED: Final = 'tick "Send without encoding"'
+
+
+class SchemaGuard:
+    """Refuses unencoded data for a field that has a schema, or that may have one. It asks the registry, and blocks."""
+
+    def __init__(self, registry: RegistryTarget, topic: str) -> None:
+        self._registry, self._topic = registry, topic
+        self._without_schema: set[str] = set()
+
+    def check(self, field: str, data: bytes | None, headers: Headers = ()) -> None:
+        """Raises ValueError."""
+        if data is None or field in self._without_schema or split_id(data, field, headers) is not None:
+            return
+        subject = f"{self._topic}-{field}"
+        try:
+            if self._registry.address() is not None:
+                self._registry.open().versions(subject)
+                raise ValueError(
+                    f"the {field} is not encoded with the schema of {subject} -> encode it, or {_UNENCODED}"
+                )
+        except SchemaRegistryError as error:
+            if error.status != 404:
+                cause = str(error).partition(" -> ")[0]
+                raise ValueError(
+                    f"whether {subject} has a schema is unknown: {cause} -> try again, or {_UNENCODED}"
+                ) from None
+        self._without_schema.add(field)
+
+
+async def partition_of_key(config: dict[str, Setting], topic: str, key: bytes, partition_count: int) -> int:
+    """Return the partition to which the topic's producers send `key`. Raises BadRequest if that is unknown."""
+    java, librdkafka = (partition_by_name(name, key, partition_count) or 0 for name in (JAVA, LIBRDKAFKA))
+    if java == librdkafka:
+        return java
+    try:
+        async with Consumer(config) as consumer:
+            records = await newest_keyed_records(consumer, [TopicPartition(topic, it) for it in (java, librdkafka)])
+    except KafkaError as error:
+        cause = f"the topic cannot be read ({error.code.name})"
+    else:
+        with_key = [each for each in records if each.key == key]
+        if (name := partitioner_of(with_key or records, partition_count)) is not None:
+            return java if name == JAVA else librdkafka
+        cause = "the topic's newest records follow neither rule alone"
+    raise BadRequest(
+        f"this key belongs in partition {java} for Java's client and in {librdkafka} for librdkafka, and {cause} -> "
+        "fill in the partition"
+    )
+
+
+async def partitioner_of_topic(config: dict[str, Setting], topic: str, partition_count: int) -> str | None:
+    """Return the partitioner that the topic's producers use, or None if that is unknown."""
+    partitions = [TopicPartition(topic, number) for number in range(min(partition_count, _PARTITIONS_SAMPLED))]
+    try:
+        async with Consumer(config) as consumer:
+            return partitioner_of(await newest_keyed_records(consumer, partitions), partition_count)
+    except KafkaError:
+        return None
