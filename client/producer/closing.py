@@ -1,4 +1,4 @@
-"""Closes the producer of a tool, which must end soon after an error or a cancellation, also during an outage."""
+"""Flushes and closes the producer of a tool, which must end soon, or which reports failed records itself."""
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -16,3 +16,15 @@ async def closing_soon(producer: Producer) -> AsyncIterator[Producer]:
         except BaseException:
             await producer.close(timeout_ms=INTERRUPTED_FLUSH_MS)
             raise
+
+
+async def flush_quietly(producer: Producer) -> None:
+    """Flush without raising failed records, also inside an `except` clause. The caller must check `counters`."""
+    await producer._flush_within(None)
+    producer._sender.failures.take()
+
+
+async def close_quietly(producer: Producer, timeout_ms: int | None = None) -> None:
+    """See `flush_quietly`."""
+    await producer._close(timeout_ms)
+    producer._sender.failures.take()

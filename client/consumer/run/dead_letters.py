@@ -1,12 +1,12 @@
 """Writes the records that `run` gives up to a dead-letter topic, with the headers of a share group's dead letters."""
 
-from contextlib import suppress
 from typing import Final
 
 from client.config import ConsumerConfig
 from client.consumer.record_reader import ConsumerRecord
 from client.errors import ClientError
 from client.network.client import Cluster
+from client.producer.closing import close_quietly
 from client.producer.copying_producer import CopyingProducer
 from client.wording import describe_exception
 from cluster.errors import ErrorCode
@@ -64,5 +64,4 @@ class DeadLetters:
 
     async def close(self) -> None:
         """A write that has not ended is abandoned: its record is unacknowledged, and will be read again."""
-        with suppress(ClientError):
-            await self._producer.close(timeout_ms=0)
+        await close_quietly(self._producer, timeout_ms=0)
