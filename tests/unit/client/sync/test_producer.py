@@ -104,13 +104,14 @@ def test_futures_work_with_the_standard_library_whenever_they_are_first_used(fak
         return await asyncio.wrap_future(future)
 
     with sync.Producer(bootstrap_servers=fake.bootstrap_servers, linger_ms=50) as producer:
-        early, wrapped, flushed, closed = (producer.send("orders", b"x") for _ in range(4))
+        early, wrapped, flushed, closed, checked = (producer.send("orders", b"x") for _ in range(5))
         assert not early.cancel()
         assert not wait([early], 10).not_done
         assert asyncio.run(awaited(wrapped)).offset == 1
         producer.flush()
         assert flushed.done()
     assert closed.result(0).offset == 3
+    assert checked.exception() is None
 
 
 def test_the_records_of_each_thread_keep_their_order_in_a_small_buffer(fake):
