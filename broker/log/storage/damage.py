@@ -265,7 +265,9 @@ def _is_confirmed(segment: Segment, position: int, header: BatchHeader, expected
             position, offset = position + each.size, each.next_offset
         following = _header(segment, known)
         if following is None:
-            return position == known and _is_end(segment, position, offset)
+            # A gap at the end confirms no offset, and the batches of an earlier file can end there by chance.
+            is_end = position == known and _is_end(segment, position, offset)
+            return is_end and (offset == segment.next_offset or _has_last_indexed_batch(segment))
         return position == known and not batch_error(following, known, segment.size, offset, gaps)
     if header.base_offset == expected_offset:
         return True
@@ -278,3 +280,12 @@ def _is_confirmed(segment: Segment, position: int, header: BatchHeader, expected
             return True
         position, offset = position + max(following.size, HEADER_SIZE), offset + following.last_offset_delta + 1
     return False
+
+
+def _has_last_indexed_batch(segment: Segment) -> bool:
+    """Return whether the file has the header that the gap index lists last. All later batches continue that one."""
+    gaps = segment.gap_index.between(0, segment.size - 1)
+    if not gaps or not segment.has_earlier_version:
+        return True
+    header = _header(segment, max(gaps))
+    return header is not None and (header.base_offset, header.batch_length) == gaps[max(gaps)]

@@ -493,3 +493,31 @@ def test_a_raised_leader_epoch_in_unsynced_records_ends_the_log_before_it(number
         assert (broker.log.log_end_offset, broker.log.latest_epoch) == (2 * BATCHES + number, 4)
 
     run(scene)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("seed", range(60))
+def test_no_batch_of_a_file_from_before_a_compaction_passes_for_the_end_of_its_segment(seed):
+    """With batches of one size, those of the earlier file end exactly where the compacted file does."""
+
+    async def scene():
+        rng = random.Random(seed)
+        brokers, _ = three_replicas("compact", count=0)
+        for offset in range(40):
+            key = b"%02d" % (0 if rng.random() < 0.3 else offset + 1)
+            for broker in brokers:
+                broker.append(stamped(build_batch([NewRecord(key, b"v" * 60, NOW)]), offset))
+        earlier = bytes(brokers[0].files(".log")[0].content)
+        for broker in brokers:
+            broker.compact()
+        expected = brokers[1].offsets()
+        brokers[0].stop()
+        inode = brokers[0].files(".log")[0]
+        content = earlier[: len(inode.content)]
+        inode.change(0, content)
+        inode.sync(inode.changes)
+        brokers[0].start()
+        await settle(brokers)
+        assert brokers[0].offsets() == expected
+
+    run(scene)
