@@ -13,6 +13,7 @@ from cluster.config.node import NodeConfig
 from cluster.config.values import ConfigError
 from node.runtime import node_lock
 from node.runtime.broker_directories import NEW_DISK_FILE, has_several_disks, remember_brokers, why_unusable
+from node.runtime.private_directory import close_to_others
 
 log = logging.getLogger(__name__)
 
@@ -61,6 +62,7 @@ class DirectoryLocks:
             self._descriptors[directory] = node_lock.take(Path(directory))
         except OSError as error:
             return f"log.dir={directory} cannot be used: {error.strerror}"
+        close_to_others(Path(directory))
         # A role that starts as a new program keeps the lock.
         os.set_inheritable(self._descriptors[directory], True)
         return None

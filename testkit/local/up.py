@@ -332,7 +332,7 @@ def _fork_nodes(cluster: LocalCluster, *, detach: bool) -> dict[LocalNode, int]:
 
 def _node_main(node: LocalNode) -> int:
     """The main function of a forked node: redirect output to its log file and run the node."""
-    output = os.open(node.log_file, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
+    output = os.open(node.log_file, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
     devnull = os.open(os.devnull, os.O_RDONLY)
     for source, target in ((devnull, 0), (output, 1), (output, 2)):
         os.dup2(source, target)
