@@ -11,6 +11,7 @@ from typing import Final
 
 from cluster.config.escape_warnings import escape_warnings
 from cluster.config.keys import BROKER_KEYS
+from cluster.config.misspelt_keys import check_spelling
 from cluster.config.properties import parse_value
 from cluster.config.unsupported_keys import is_unsupported
 from cluster.config.values import ConfigError, did_you_mean
@@ -45,7 +46,7 @@ class EnvironmentSettings:
 
 
 def read_environment(environment: Mapping[str, str]) -> EnvironmentSettings:
-    """Map variables to config keys. Raises ConfigError on conflicting variables, a bad escape or a bad cluster id."""
+    """Map variables to config keys. Raises ConfigError on a conflict, or on a bad name, escape or cluster id."""
     values: dict[str, str] = {}
     variables: dict[str, str] = {}
     warnings = []
@@ -59,6 +60,9 @@ def read_environment(environment: Mapping[str, str]) -> EnvironmentSettings:
             if prefix == "KAFKA_CFG_":
                 # Bitnami's image has no escape for an underscore, so it special-cases these two listener names.
                 key = key.replace("sasl.ssl", "sasl_ssl").replace("sasl.plaintext", "sasl_plaintext")
+            # Bitnami's image has variables of its own, such as KAFKA_TLS_SSL_CLIENT_AUTH.
+            if key not in BROKER_KEYS and not variable.startswith("KAFKA_TLS_"):
+                check_spelling(key, f"{key} (from {variable})")
             if key not in BROKER_KEYS and not is_unsupported(key):
                 hint = did_you_mean(key, BROKER_KEYS)
                 warnings.append(f"{variable} maps to the unknown key {key} and is ignored{hint}")

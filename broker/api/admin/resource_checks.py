@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from cluster.config.keys import BROKER_KEYS
+from cluster.config.misspelt_keys import check_spelling
 from cluster.config.offset_reset import reset_duration_ms
 from cluster.config.properties import BrokerProperties
 from cluster.config.resource_keys import GROUP_KEYS
@@ -43,6 +44,7 @@ def check_values(
     elif kind == ResourceType.BROKER:
         _check_static_keys(changes)
         _check_newer_keys(changes)
+        _check_spellings(changes)
 
 
 def _check_static_keys(changes: Mapping[str, str | None]) -> None:
@@ -66,6 +68,16 @@ def _check_newer_keys(changes: Mapping[str, str | None]) -> None:
                 key.parse(value)
             except ConfigError as error:
                 raise KafkaError(ErrorCode.INVALID_REQUEST, str(error)) from None
+
+
+def _check_spellings(changes: Mapping[str, str | None]) -> None:
+    """The controllers accept any unknown key, as it may belong to a plug-in."""
+    for name, value in changes.items():
+        if value is not None and name not in BROKER_KEYS:
+            try:
+                check_spelling(name, name[:200])
+            except ConfigError as error:
+                raise KafkaError(ErrorCode.INVALID_CONFIG, str(error)) from None
 
 
 def _check_group(properties: BrokerProperties, old: Mapping[str, str], changes: Mapping[str, str | None]) -> None:

@@ -76,7 +76,7 @@ def test_values_are_parsed_as_in_java(content: str | bytes, value: str) -> None:
 @pytest.mark.parametrize(
     ("content", "words"),
     [
-        ("a=1\n=2\n", "f:2: '=2' is not key=value"),
+        ("a=1\n=2\n", "f:2: the line has no key"),
         ("a=1\nb=\\u12\n", "f:2: \\u must be followed by four hexadecimal digits"),
         (b"\x7fELF\0\0\0\1\2\3", "f has NUL bytes"),
     ],

@@ -1,0 +1,52 @@
+"""Recognizes an unknown key that was meant to keep records or to restrict access. No I/O.
+
+Differs from Kafka, which ignores such a key, so that records expire early or access stays open.
+"""
+
+import re
+from difflib import SequenceMatcher
+from typing import Final
+
+from cluster.config.keys import BROKER_KEYS, TOPIC_KEYS
+from cluster.config.unsupported_keys import is_ignored
+from cluster.config.values import ConfigError
+
+_PROTECTS: Final = re.compile(
+    r"retention\.(?!check)|cleanup\.policy|compaction\.lag|flush\.interval|insync|min\.isr|replication\.factor"
+    r"|unclean.*enable|authorizer|super\.users|allow\.everyone|ssl\.client\.auth|sasl\.enabled|security\.protocol\.map"
+    r"|oauthbearer\.expected"
+)
+_PROTECTING_KEYS: Final = tuple(name for name in BROKER_KEYS if _PROTECTS.search(name))
+_LISTENER_PREFIX: Final = re.compile(r"listener\.name\.[^.]+\.", re.IGNORECASE)
+#: How similar two names must be for a typing error. Kafka's own keys share long prefixes, so those need more.
+_SIMILARITY_MIN: Final = 0.88
+_SIMILARITY_OF_IGNORED_MIN: Final = 0.95
+
+
+def check_spelling(name: str, subject: str) -> None:
+    """Raise ConfigError if the unknown key `name` is close to a protecting key. `subject` names it for the user."""
+    prefix = match[0] if (match := _LISTENER_PREFIX.match(name)) else ""
+    if (rest := name.removeprefix(prefix)) not in BROKER_KEYS and (meant := _meant_key(rest)):
+        raise ConfigError(f"{subject} is not a known key, and would have no effect: use {prefix}{meant}, or remove it")
+
+
+def _meant_key(name: str) -> str | None:
+    if name in TOPIC_KEYS and TOPIC_KEYS[name].broker_key in _PROTECTING_KEYS:
+        return TOPIC_KEYS[name].broker_key
+    name = re.sub(r"[_-]", ".", name[:200].lower())
+    similarities = {key: SequenceMatcher(None, name, key).ratio() for key in _PROTECTING_KEYS}
+    for key in sorted(similarities, key=similarities.__getitem__, reverse=True):
+        if is_ignored(name):
+            if similarities[key] >= _SIMILARITY_OF_IGNORED_MIN:
+                return key
+        elif similarities[key] >= _SIMILARITY_MIN or _differs_in_one_word(name.split("."), key.split(".")):
+            return key
+    return None
+
+
+def _differs_in_one_word(words: list[str], known: list[str]) -> bool:
+    """Return whether `words` lacks a word of a key, has one more, or has another unit."""
+    shorter, longer = sorted((words, known), key=len)
+    if len(shorter) == len(longer):
+        return len(words) > 2 and words[:-1] == known[:-1]
+    return len(shorter) > 1 and any(longer[:each] + longer[each + 1 :] == shorter for each in range(len(longer)))

@@ -1,0 +1,70 @@
+"""A key that was meant to keep records or to restrict access is never ignored, and no secret is shown."""
+
+from pathlib import Path
+
+import pytest
+
+from cluster.config.environment import read_environment
+from cluster.config.properties import BrokerProperties
+from cluster.config.values import ConfigError
+from node.runtime.settings import merge_settings
+
+
+@pytest.mark.parametrize(
+    ("name", "meant"),
+    [
+        ("log.retention.days", "log.retention."),
+        ("log.retention.hour", "log.retention.hours"),
+        ("retention.ms", "log.retention.ms"),
+        ("retention.hours", "log.retention.hours"),
+        ("cleanup.policy", "log.cleanup.policy"),
+        ("min.insync.replica", "min.insync.replicas"),
+        ("min.in.sync.replicas", "min.insync.replicas"),
+        ("replication.factor", "default.replication.factor"),
+        ("transaction.state.log.replicaton.factor", "transaction.state.log.replication.factor"),
+        ("authoriser.class.name", "authorizer.class.name"),
+        ("super.user", "super.users"),
+        ("ssl.client.aut", "ssl.client.auth"),
+        ("listener.name.outside.ssl.client.aut", "listener.name.outside.ssl.client.auth"),
+    ],
+)
+def test_a_near_miss_is_refused_with_the_right_key(name, meant):
+    with pytest.raises(ConfigError, match=f"use {meant}"):
+        BrokerProperties.of({name: "1"})
+    with pytest.raises(ConfigError, match=f"from KAFKA_.*use {meant}"):
+        read_environment({f"KAFKA_{name.upper().replace('.', '_')}": "1"})
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        "confluent.license.topic.replication.factor",
+        "cruise.control.metrics.topic.replication.factor",
+        "create.topics",
+        "log.flush.scheduler.interval.ms",
+        "metadata.max.retention.ms",
+        "num.partition",
+        "remote.log.metadata.topic.replication.factor",
+        "sasl.mechanism",
+    ],
+)
+def test_other_unknown_keys_only_warn(name):
+    (warning,) = BrokerProperties.of({name: "1"}).warnings
+    assert name in warning
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "MIIEvQIBADANBgkqhkiG9w0BAQEFAASC",
+        "hunter+kiG9w0BAQ==",
+        'user_hunter="two";',
+        "hunter two three",
+        "eyJh.eyJz.c2ln",
+    ],
+)
+def test_a_line_of_a_secret_that_lacks_its_continuation_is_not_shown(line):
+    settings = merge_settings((Path("f"), f"node.id=1\nssl.keystore.key=-----BEGIN\n{line}\n".encode()), (), {})
+    (warning,) = BrokerProperties.of(settings.values).warnings
+    assert "backslash" in warning
+    assert line[:8] not in " ".join((warning, *settings.origins, *settings.warnings))
