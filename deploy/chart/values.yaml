@@ -61,7 +61,7 @@ auth:
 # A service for each broker pod. Pod N is advertised as host:(port + N).
 external:
   enabled: false
-  # NodePort, LoadBalancer, or ClusterIP for `kubectl port-forward`.
+  # NodePort or LoadBalancer, which need auth.existingSecret; or ClusterIP for `kubectl port-forward`.
   type: NodePort
   # $(POD) is the pod's name. For NodePort the default is the address of the pod's Kubernetes node.
   host: ""

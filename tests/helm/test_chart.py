@@ -159,7 +159,8 @@ def test_the_chart_passes_lint_and_the_kubernetes_schema_and_renders_the_same_tw
         ({"settings": {"blumfeld.brokers": "two"}}, "blumfeld.brokers"),
         ({"settings": {"blumfeld.brokers": 0}}, "blumfeld.brokers"),
         ({"extraEnv": [{"name": "KAFKA_BLUMFELD_BROKERS", "value": "2"}]}, "set blumfeld.brokers in settings"),
-        ({"extraEnv": [{"name": "KAFKA_MIN_INSYNC_REPLICAS", "value": "1"}]}, "already sets KAFKA_MIN_INSYNC_REPLICAS"),
+        ({"extraEnv": [{"name": "KAFKA_LISTENERS", "value": "1"}]}, "already sets KAFKA_LISTENERS"),
+        ({"external": {"enabled": True}}, "set auth.existingSecret"),
         ({"extraEnv": [{"name": "KAFKA_NODE_ID", "value": "1"}]}, "already sets KAFKA_NODE_ID"),
         ({"external": {"enabled": True, "host": "kafka.example.com:9094"}}, "external.host"),
         ({"external": {"enabled": True, "host": "${POD}.example.com"}}, "external.host"),
@@ -185,7 +186,7 @@ def test_a_list_or_map_that_is_left_blank_is_empty():
 
 @pytest.mark.parametrize("host", ["192.0.2.1", "fd00::2", "localhost", "$(POD).$(NAMESPACE).example.com"])
 def test_the_external_host_may_be_an_address_or_a_name(host):
-    assert render({"external": {"enabled": True, "host": host}})
+    assert render({**AUTH, "external": {"enabled": True, "host": host}})
 
 
 @pytest.mark.parametrize("user", ["node", "admin"])
@@ -293,7 +294,13 @@ def test_more_brokers_change_no_pod_and_are_no_controllers(start):
     ("values", "protocol"), [({}, "PLAINTEXT"), (TLS, "SSL"), (AUTH, "SASL_PLAINTEXT"), (TLS | AUTH, "SASL_SSL")]
 )
 def test_every_port_has_the_same_protection(start, values, protocol):
-    rendered = render({**values, "controllers": {"dedicated": True}, "external": {"enabled": True}})
+    rendered = render(
+        {
+            **values,
+            "controllers": {"dedicated": True},
+            "external": {"enabled": True, "type": "ClusterIP", "host": "localhost"},
+        }
+    )
     broker, controller = (config(start(rendered, pod)) for pod in ("blumfeld-0", "blumfeld-controller-900"))
     assert (broker.is_controller, controller.is_broker) == (False, False)
     assert broker.voters == controller.voters
@@ -340,7 +347,7 @@ def test_passwords_and_settings_arrive_unchanged(start):
     ("external", "host"), [({}, "fd00::1"), ({"type": "LoadBalancer", "host": "$(POD).test"}, "blumfeld-1.test")]
 )
 def test_each_broker_advertises_the_port_that_its_service_leads_to_it(start, external, host):
-    rendered = render({"external": {"enabled": True, **external}, "settings": {"blumfeld.brokers": 2}})
+    rendered = render({**AUTH, "external": {"enabled": True, **external}, "settings": {"blumfeld.brokers": 2}})
     settings, service = start(rendered, "blumfeld-1"), rendered["Service", "blumfeld-1-external"]["spec"]
     ((second, _),) = further_brokers(config(settings), settings)
     listeners = [each.listeners[1] for each in (config(settings), second)]

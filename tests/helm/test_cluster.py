@@ -184,7 +184,8 @@ def test_pods_with_only_ipv6_addresses_serve_all_ports(release, request):
 
     release.node.use_ip_version(6)
     request.addfinalizer(lambda: release.node.use_ip_version(4))
-    parts = {part: {"enabled": True} for part in ("external", "registry", "restProxy", "metrics")}
+    parts = {part: {"enabled": True} for part in ("registry", "restProxy", "metrics")}
+    parts["external"] = {"enabled": True, "type": "ClusterIP", "host": "localhost"}
     release.upgrade(topics=[{"name": "orders", "partitions": 3}], **parts)
     assert all(":" in each["ip"] for each in release.pod("blumfeld-0")["status"]["podIPs"])
     with release.load("orders"):

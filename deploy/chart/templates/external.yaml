@@ -1,5 +1,8 @@
 {{- $external := .Values.external -}}
 {{- if $external.enabled }}
+{{- if and (ne $external.type "ClusterIP") (not .Values.auth.existingSecret) }}
+{{- fail "external: anyone who reaches the service could read and delete everything; set auth.existingSecret, or external.type=ClusterIP" }}
+{{- end }}
 {{- range $index := until (int .Values.brokers.count) }}
 {{- $pod := printf "%s-%d" (include "blumfeld.name" $) $index }}
 ---
