@@ -1,8 +1,8 @@
 """Starts and stops a broker, whose parts `broker.assembly` builds.
 
 Startup: learn the cluster id, wait for the node's own controller, lock and recover the log directory, register, apply
-the metadata, then accept clients. Shutdown: hand over the leaderships, close the client connections, flush the logs,
-then write the clean-shutdown marker.
+the metadata, then accept clients. Shutdown: hand over the leaderships, redirect the clients and close their
+connections, flush the logs, then write the clean-shutdown marker.
 """
 
 import asyncio
@@ -48,6 +48,9 @@ log = logging.getLogger(__name__)
 #: How long a starting broker waits to be unfenced. It can do nothing without a quorum, so it keeps waiting.
 UNFENCE_TIMEOUT_MS = 24 * 3600 * 1000
 CONTROLLED_SHUTDOWN_MS = 10_000
+#: How long the port stays open after the handover, while clients are connected and another broker can serve them.
+REDIRECT_MS = 1000
+_REDIRECT_CHECK_MS = 50
 CONNECTIONS_GRACE_MS = 2000
 
 
@@ -163,7 +166,7 @@ class BrokerServer:
             previous_broker_epoch=-1 if logs.previous_broker_epoch is None else logs.previous_broker_epoch,
             directory_id=logs.meta.directory_id,
             founding_id=logs.meta.founding_id,
-            setup=setup_of(self._config.properties),
+            setup=setup_of(self._config.properties, has_controller=self._config.is_controller),
         )
         link = self._assemble(logs, identity)
         link.start()
@@ -182,13 +185,11 @@ class BrokerServer:
     async def _stop(self) -> None:
         link, replicas, logs = self._link, self._replicas, self._logs
         is_controlled = self._process.properties.boolean("controlled.shutdown.enable")
-        if (
-            link is not None
-            and is_controlled
-            and not link.is_fenced
-            and not await link.shut_down(CONTROLLED_SHUTDOWN_MS)
-        ):
-            log.warning("controlled shutdown timed out; this broker stops without handing over all leaderships")
+        if link is not None and is_controlled and not link.is_fenced:
+            if await link.shut_down(CONTROLLED_SHUTDOWN_MS):
+                await self._redirect_clients(link)
+            else:
+                log.warning("controlled shutdown timed out; this broker stops without handing over all leaderships")
         await self._listeners.stop_accepting()
         if replicas is not None:
             replicas.stop()
@@ -200,6 +201,19 @@ class BrokerServer:
         if logs is not None and replicas is not None and link is not None and self._maintenance is not None:
             await self._maintenance.logs.flush_for_shutdown()
             logs.close(link.broker_epoch if link.broker_epoch >= 0 else None)
+
+    async def _redirect_clients(self, link: ControllerLink) -> None:
+        """Keep responding for a moment, so that clients learn of the new leaders and coordinators from an error.
+
+        franz-go aborts its transaction if its coordinator refuses the connection instead.
+        """
+        deadline_ms = self._clock.now_ms() + REDIRECT_MS
+        while (
+            self._clock.now_ms() < deadline_ms
+            and len(self._listeners.connections)
+            and any(each.active and each.broker_id != self._config.node_id for each in link.image.brokers.values())
+        ):
+            await self._clock.sleep_ms(_REDIRECT_CHECK_MS)
 
     def why_not_ready(self) -> str | None:
         """Return why it is not yet safe to stop another node; None when this broker serves and is in sync."""

@@ -23,6 +23,7 @@ from controller.metrics import ControllerMetrics
 from controller.proposals import Proposer, StampDefaults
 from controller.raft.quorum import PySyncObjQuorum
 from controller.raft.settings import RaftSettings
+from controller.replica_defaults import ReplicaDefaults
 from controller.service import ControllerService, MetadataFanOut, known_controllers
 from controller.sessions import Sessions
 from controller.unclean_elections import UncleanElections
@@ -85,8 +86,8 @@ class ControllerServer:
             )
         else:
             self._quorum = quorum(machine)
-        defaults = stamp_defaults(config)
-        proposer = Proposer(self._quorum, clock, rng, defaults, lambda: machine.rules_in_force)
+        replica_defaults = replica_defaults_of(config)
+        proposer = Proposer(self._quorum, clock, rng, stamp_defaults(config), replica_defaults, machine)
         self._sessions = Sessions(
             net, clock, spawner, proposer, liveness_settings(config), lambda: known_controllers(self._quorum)
         )
@@ -113,6 +114,8 @@ class ControllerServer:
             clock=clock,
             quorum=self._quorum,
             proposer=proposer,
+            replica_defaults=replica_defaults,
+            listed_controllers=len(servers),
             metadata_log=self._metadata_log,
             sessions=self._sessions,
             unclean_elections=self._unclean_elections,
@@ -185,10 +188,19 @@ def stamp_defaults(config: NodeConfig) -> StampDefaults:
     properties = config.properties
     return StampDefaults(
         num_partitions=properties.integer("num.partitions"),
-        default_replication_factor=properties.integer("default.replication.factor"),
-        min_insync_replicas=properties.integer("min.insync.replicas"),
         unclean_leader_election_enable=properties.boolean("unclean.leader.election.enable"),
         balance_enable=properties.boolean("blumfeld.balance.enable"),
+    )
+
+
+def replica_defaults_of(config: NodeConfig) -> ReplicaDefaults:
+    def own(key: str) -> int | None:
+        return config.properties.integer(key) if key in config.properties.explicit else None
+
+    return ReplicaDefaults(
+        replication_factor=own("default.replication.factor"),
+        min_isr=own("min.insync.replicas"),
+        has_broker=config.is_broker,
     )
 
 

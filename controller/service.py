@@ -20,6 +20,8 @@ from cluster.metadata.commands import (
     AnnounceController,
     BeginControlledShutdown,
     Bootstrap,
+    Command,
+    CreateTopics,
     ElectionType,
     ElectLeaders,
     RegisterBroker,
@@ -55,6 +57,7 @@ from controller.brokers import why_too_old
 from controller.decision import MIN_INSYNC_REPLICAS, cluster_config_int
 from controller.metadata_log import MetadataLog
 from controller.proposals import Proposer, TooManyInFlight
+from controller.replica_defaults import SAFE_MIN_ISR, ReplicaDefaults
 from controller.sessions import Sessions
 from controller.unclean_elections import UncleanElections
 from controller.voter_changes import VoterChanges
@@ -133,6 +136,8 @@ class ControllerService:
         clock: Clock,
         quorum: Quorum,
         proposer: Proposer,
+        replica_defaults: ReplicaDefaults,
+        listed_controllers: int,
         metadata_log: MetadataLog,
         sessions: Sessions,
         unclean_elections: UncleanElections,
@@ -143,10 +148,15 @@ class ControllerService:
         bootstrap: Bootstrap,
         before_bootstrap: Callable[[], None],
     ) -> None:
-        """Register the handlers. `bootstrap` is proposed if the cluster does not exist yet."""
+        """Register the handlers. `bootstrap` is proposed if the cluster does not exist yet.
+
+        `listed_controllers` is the number of controllers that this node's file names.
+        """
         self._clock = clock
         self._quorum = quorum
         self._proposer = proposer
+        self._replica_defaults = replica_defaults
+        self._listed_controllers = listed_controllers
         self._log = metadata_log
         self._sessions = sessions
         self._broker_progress = progress = BrokerProgress()
@@ -212,6 +222,8 @@ class ControllerService:
         if not self._quorum.is_leader or self._quorum.term != term:
             return False
         self._active_term = term
+        if not self._log.image.topics:
+            self._replica_defaults.on_starting(self._clock.now_ms())
         former = self._former_leader
         has_hung_up = former is not None and self._quorum.has_hung_up(former)
         self._sessions.activate(self._log.image, former, has_hung_up=has_hung_up)
@@ -267,6 +279,10 @@ class ControllerService:
             if refusal := why_too_old(request.command):
                 return self._rejection(refusal, ErrorCode.UNSUPPORTED_VERSION)
             return _RESPONSE.encode(await self._register(request, request.command))
+        if isinstance(request.command, CreateTopics) and not await self._prepare_for(request.command):
+            # The broker retries until its client's deadline.
+            return _RESPONSE.encode(SubmitResponse(outcome=Overloaded()))
+        request = replace(request, command=self._replica_defaults.completed(self._log.image, request.command))
         if isinstance(request.command, ElectLeaders) and request.command.election is ElectionType.UNCLEAN:
             request = replace(request, command=await self._unclean_elections.with_logs(request.command))
             if len(_REQUEST.encode(request)) > COMMAND_SIZE_BYTES_MAX:
@@ -281,6 +297,8 @@ class ControllerService:
     async def _register(self, request: SubmitRequest, command: RegisterBroker) -> SubmitResponse:
         self._sessions.on_competing_registration(command.broker_id, command.incarnation_id)
         previous = self._log.image.brokers.get(command.broker_id)
+        if previous is None:
+            self._replica_defaults.on_starting(self._clock.now_ms())
         response = await self._propose(request)
         outcome = response.outcome
         may_be_applied = isinstance(outcome, OutcomeUnknown) or (
@@ -293,6 +311,27 @@ class ControllerService:
                 command.broker_id,
             )
         return response
+
+    async def _prepare_for(self, command: CreateTopics) -> bool:
+        """Return whether the topics would get the defaults of the whole cluster now."""
+        controller_count = max(len(self._quorum.voter_ids), self._listed_controllers)
+        if self._replica_defaults.must_wait(self._log.image, command, controller_count, self._clock.now_ms()):
+            return False
+        return await self._update_min_isr(command) is not None
+
+    async def _update_min_isr(self, after: Command) -> int | None:
+        """Make the changes of min.insync.replicas that are due. Return their last offset, or None on failure."""
+        offset, previous = 0, None
+        while (change := self._replica_defaults.next_change(self._log.image, after)) is not None:
+            if change == previous:
+                log.error("the default of %s cannot be applied", MIN_INSYNC_REPLICAS)
+                break
+            try:
+                applied = await self._proposer.propose(change, BARRIER_TIMEOUT_MS, min_insync_replicas=SAFE_MIN_ISR)
+            except (NotLeader, UnknownOutcome, TooManyInFlight):
+                return None
+            offset, previous = applied.offset, change
+        return offset
 
     async def _change_voters(self, _peer: str, data: bytes) -> bytes:
         request = codec(ChangeVotersRequest).decode(data)
@@ -312,8 +351,11 @@ class ControllerService:
         result = applied.result
         if isinstance(result, CommandFailed) and result.error_code is ErrorCode.UNKNOWN_SERVER_ERROR:
             log.error("a command failed with an internal error and changed nothing: %s", result.message)
+        offset = await self._update_min_isr(request.command) or 0
         if request.wait_applied_ms > 0:
-            await self._sessions.wait_applied(applied.offset, min(request.wait_applied_ms, WAIT_APPLIED_MS_MAX))
+            await self._sessions.wait_applied(
+                max(applied.offset, offset), min(request.wait_applied_ms, WAIT_APPLIED_MS_MAX)
+            )
         return SubmitResponse(outcome=applied)
 
     async def _apply_once(self, request: SubmitRequest) -> AppliedCommand:

@@ -186,6 +186,9 @@ class BrokerCoordinators:
     def load_failures(self) -> list[str]:
         return self._groups.load_failures() + self._transactions.load_failures() + self._share_groups.load_failures()
 
+    def dead_letter_problems(self) -> list[tuple[str, str]]:
+        return self._share_groups.dead_letter_problems()
+
     def find_leaderships(self) -> None:
         """Load the shards of replicas that were opened after their image was applied."""
         self._groups.find_leaderships()

@@ -115,7 +115,8 @@ class ServiceParts:
             for failure in self._coordinators.load_failures()
         ]
         shortages = map(descriptor_shortage, parts.polling.brokers_out_of_descriptors())
-        return [*unloaded, *shortages, *self._logins.for_status(), *found]
+        waiting = [Notice(*each, is_problem=True) for each in self._coordinators.dead_letter_problems()]
+        return [*unloaded, *waiting, *shortages, *self._logins.for_status(), *found]
 
     def _warnings(self) -> list[str]:
         return self._replication.witnesses.warnings() + self._setup.for_log(self._replication.link.image)

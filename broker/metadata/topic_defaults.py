@@ -1,9 +1,17 @@
 """The partitions and replicas of a topic that a broker creates by itself. No I/O."""
 
+from typing import Final
+
 from cluster.config.properties import BrokerProperties
-from cluster.metadata.commands import NewTopic
+from cluster.metadata.commands import ConfigValue, NewTopic
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import ResourceType
+from cluster.metadata.topic_names import SCHEMAS
+
+#: The registry needs these values, also if another client happens to create its topic.
+SCHEMAS_TOPIC: Final = NewTopic(
+    name=SCHEMAS, partitions=1, replication_factor=-1, configs=(ConfigValue(key="cleanup.policy", value="compact"),)
+)
 
 
 class TopicDefaults:
@@ -13,6 +21,8 @@ class TopicDefaults:
         self._properties = properties
 
     def new_topic(self, image: MetadataImage, name: str) -> NewTopic:
+        if name == SCHEMAS:
+            return SCHEMAS_TOPIC
         return NewTopic(
             name=name,
             partitions=self._value(image, "num.partitions"),

@@ -434,6 +434,8 @@ class LeaderSession:
             if self._is_current(subscription):
                 remaining_bytes -= self._add_to_frame(rows, payload, subscription, remaining_bytes, now_ms, True)
         self._waits_for_window = self._in_flight_bytes >= window_bytes and bool(self._queue)
+        if self._echo_due:
+            self._add_log_starts(rows)
         if not rows and not self._refusals and not self._echo_due:
             return None
         if self._queue:
@@ -445,6 +447,15 @@ class LeaderSession:
         payload.insert(0, self._header(rows))
         in_memory = [piece for piece in payload if isinstance(piece, bytes)]
         return b"".join(in_memory) if len(in_memory) == len(payload) else payload
+
+    def _add_log_starts(self, rows: list[LeaderRow]) -> None:
+        """An echo also confirms a deletion, so it must not overtake a log start offset that is still queued."""
+        for subscription in tuple(self._awaiting_echo):
+            log = subscription.partition.log
+            is_delayed = subscription.queued or subscription.is_loading
+            if is_delayed and subscription.log_start_sent != log.log_start_offset:
+                rows.append((subscription.handle, log.high_watermark, log.log_start_offset, 0))
+                subscription.high_watermark_sent, subscription.log_start_sent = log.high_watermark, log.log_start_offset
 
     def _header(self, rows: list[LeaderRow]) -> bytes:
         """Encode the frame header, with any pending refusals and echo request."""

@@ -18,9 +18,10 @@ from broker.share.log_scan import LogAccess
 from broker.share.settings import DeliverySettings
 from broker.share.window import GivenUp
 from cluster.config.keys import TOPIC_KEYS
+from cluster.config.share_defaults import DEAD_LETTER_PREFIX, DEAD_LETTER_TOPIC
 from cluster.diagnostics.rate_limited_log import RateLimitedLog
 from cluster.errors import ErrorCode, KafkaError
-from cluster.ids import format_uuid
+from cluster.ids import TopicIdPartition, format_uuid
 from cluster.metadata.commands import ConfigValue, CreateTopics
 from cluster.metadata.image import TopicImage
 from cluster.metadata.results import CommandFailed
@@ -32,7 +33,6 @@ from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, 
 log = logging.getLogger(__name__)
 
 _OPT_IN: Final = "errors.deadletterqueue.group.enable"
-_PREFIX: Final = "errors.deadletterqueue.topic.name.prefix"
 _AUTO_CREATE: Final = "errors.deadletterqueue.auto.create.topics.enable"
 _HEADER_PREFIX: Final = "__dlq.errors."
 #: The causes, in Kafka's words.
@@ -41,6 +41,10 @@ _AT_LIMIT: Final = "Offset delivery count exceeded the threshold."
 #: One write ends after the record that exceeds this many bytes.
 _BYTES_MAX: Final = 256 * 1024
 _TIMEOUT_MS: Final = 5000
+#: The pause after a failure that only an operator can fix.
+_REPAIR_WAIT_MS: Final = 1000
+_PROBLEMS_MAX: Final = 20
+_FIX: Final = f"repair that topic, or name another: blumfeld group config GROUP --set {DEAD_LETTER_TOPIC}=TOPIC"
 _PRODUCE_VERSION: Final = 11
 _ACKS_ALL: Final = -1
 _SIZE_ERRORS: Final = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
@@ -54,6 +58,12 @@ class _DeadLetter(NamedTuple):
     record: NewRecord
 
 
+class _Failure(NamedTuple):
+    text: str
+    #: From when the status reports it. A change of leader ends sooner.
+    shown_ms: int
+
+
 class DeadLetterWriter:
     def __init__(
         self, *, peers: Peers, controller: Controller, read_log: LogAccess, properties: LiveProperties, clock: Clock
@@ -64,37 +74,56 @@ class DeadLetterWriter:
         self._properties = properties
         self._clock = clock
         self._warnings = RateLimitedLog(log, clock)
+        self._failures: dict[tuple[str, TopicIdPartition], _Failure] = {}
 
     async def write(
         self, group_id: str, source: Partition, settings: DeliverySettings, pending: Sequence[GivenUp]
     ) -> list[int]:
         """Write some of the first records of `pending`, and return the offsets that need no further attempt.
 
-        As in Kafka, a failure that a retry cannot fix is logged, and the records are archived without a dead letter.
-        If the topic refuses a record, only that one is.
+        Differs from Kafka, which drops a record if a retry cannot fix the failure. Here the record waits.
         """
+        name, key = settings.dead_letter_topic, (group_id, source.key)
+        if not name:
+            # The user has chosen to drop these records since they were given up.
+            return [each.offset for each in pending]
         try:
-            topic = await self._find_topic(settings.dead_letter_topic)
+            topic = await self._find_topic(name)
             letters = self._build(group_id, source, settings, pending)
-            return await self._produce_some(topic, source.partition % len(topic.partitions), letters)
+            done = await self._produce_some(topic, source.partition % len(topic.partitions), letters)
         except WouldBlock as blocked:
             await blocked.job.wait()
             return []
         except KafkaError as error:
-            failed = pending[:1] if error.code in _RECORD_ERRORS else pending
-            which = f"offset {failed[0].offset}" if len(failed) == 1 else "them"
-            outcome = "will retry" if error.code.retriable else f"archives {which} without a dead letter"
-            self._warnings.warn(
-                f"share group {group_id!r} cannot write given-up records of {source.topic}-{source.partition} to its "
-                f"dead-letter topic {settings.dead_letter_topic!r}, and {outcome}: {error}"
+            text = (
+                f"share group {group_id!r} cannot write to its dead-letter topic {name!r}, so the records that it has "
+                f"given up in {source.topic} wait: {error}"
             )
-            return [] if error.code.retriable else [each.offset for each in failed]
+            self._warnings.warn(text)
+            shown_ms = self._clock.now_ms() + (_TIMEOUT_MS if error.code.retriable else 0)
+            earlier = self._failures.get(key)
+            self._failures[key] = _Failure(text, min(shown_ms, earlier.shown_ms) if earlier else shown_ms)
+            if not error.code.retriable:
+                await self._clock.sleep_ms(_REPAIR_WAIT_MS)
+            return []
+        self.forget(group_id, source)
+        return done
+
+    def forget(self, group_id: str, source: Partition) -> None:
+        """Note that no record of this share partition waits here any more."""
+        self._failures.pop((group_id, source.key), None)
+
+    def problems(self) -> list[tuple[str, str]]:
+        """Return why records wait, each with the fix."""
+        now_ms = self._clock.now_ms()
+        texts = {each.text for each in self._failures.values() if each.shown_ms <= now_ms}
+        return [(text, _FIX) for text in sorted(texts)[:_PROBLEMS_MAX]]
 
     async def _find_topic(self, name: str) -> TopicImage:
         """Return the topic, after creating it if that is allowed. Raises KafkaError."""
-        prefix = str(self._properties.get(_PREFIX) or "")
-        if not name or not name.startswith(prefix):
-            raise KafkaError(ErrorCode.INVALID_CONFIG, f"its name must start with {prefix!r} ({_PREFIX})")
+        prefix = str(self._properties.get(DEAD_LETTER_PREFIX) or "")
+        if not name.startswith(prefix):
+            raise KafkaError(ErrorCode.INVALID_CONFIG, f"its name must start with {prefix!r} ({DEAD_LETTER_PREFIX})")
         if self._controller.image.topic(name) is None:
             await self._create_topic(name)
         image = self._controller.image
@@ -109,14 +138,13 @@ class DeadLetterWriter:
         if not self._properties.get(_AUTO_CREATE):
             raise KafkaError(ErrorCode.INVALID_CONFIG, f"create the topic with {_OPT_IN}=true")
         topic = TopicDefaults(self._properties).new_topic(self._controller.image, name)
-        command = CreateTopics(topics=(replace(topic, configs=(ConfigValue(key=_OPT_IN, value="true"),)),))
+        # A compacted topic refuses a dead letter without a key.
+        configs = (ConfigValue(key=_OPT_IN, value="true"), ConfigValue(key="cleanup.policy", value="delete"))
+        command = CreateTopics(topics=(replace(topic, configs=configs),))
         result = await submit_and_wait(self._controller, command, _TIMEOUT_MS)
         if isinstance(result, CommandFailed):
             raise KafkaError(result.error_code, result.message)
         (created,) = result.topics
-        if created.error_code is ErrorCode.INVALID_REPLICATION_FACTOR:
-            # The missing brokers may come back, so this is retried.
-            raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE, created.error_message)
         if created.error_code not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS):
             raise KafkaError(created.error_code, created.error_message)
 
@@ -148,7 +176,7 @@ class DeadLetterWriter:
             # Differs from Kafka: the log's identity and the member's reason are added, and a copy includes the record's
             # own headers. A replay needs the identity to tell the original from a later record at the same offset.
             origin |= identity
-            if reason:
+            if reason and not settings.hides_reasons:
                 origin["exception"] = reason
             own = () if original is None else original.headers
             headers = (
@@ -183,7 +211,7 @@ class DeadLetterWriter:
             elif code in _SIZE_ERRORS and (bare := _without_copy(first.record)) != first.record:
                 letters = [first._replace(record=bare)]
             else:
-                raise KafkaError(code)
+                raise KafkaError(code, f"the topic refuses the dead letter of offset {first.offset}")
 
     async def _produce(self, topic: TopicImage, number: int, records: Iterable[NewRecord]) -> ErrorCode:
         data = TopicProduceData(

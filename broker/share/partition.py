@@ -489,6 +489,7 @@ class SharePartition:
                 window.on_dead_lettered(offset)
             self._after_change()
             await self._services.clock.sleep_ms(0 if done else _BACKOFF_MS)
+        self._services.dead_letters.forget(self.group_id, self.partition)
         self._is_dead_lettering = False
 
 

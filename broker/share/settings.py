@@ -5,6 +5,7 @@ from typing import Final, NamedTuple
 from broker.coordinator.groups.settings import bounded_setting, group_override
 from cluster.config.properties import BrokerProperties
 from cluster.config.resource_keys import GROUP_KEYS
+from cluster.config.share_defaults import DEAD_LETTER_TOPIC, group_default
 from cluster.metadata.image import MetadataImage
 
 _DOUBLINGS_MAX: Final = 31
@@ -20,9 +21,11 @@ class DeliverySettings(NamedTuple):
     may_renew: bool = True
     read_committed: bool = False
     offset_reset: str = "latest"
-    #: Empty if the group has no dead-letter topic.
+    #: Empty if the group drops the records that it gives up.
     dead_letter_topic: str = ""
     copies_dead_letters: bool = False
+    #: An exception can quote its record, which must not reach a topic with other ACLs unless the user has chosen that.
+    hides_reasons: bool = False
     #: The delay after a record's first delivery has failed, or 0 for none. It doubles up to the maximum.
     retry_delay_ms: int = 0
     retry_delay_ms_max: int = 60_000
@@ -37,6 +40,7 @@ class DeliveryDefaults:
     """The broker's defaults and bounds, from which each group's settings follow."""
 
     def __init__(self, properties: BrokerProperties) -> None:
+        self._properties = properties
         self.lock_duration_ms = bounded_setting(properties, "share.record.lock.duration.ms")
         self._delivery_count_limit = bounded_setting(properties, "share.delivery.count.limit")
         self._record_locks_max = bounded_setting(properties, "share.partition.max.record.locks")
@@ -47,9 +51,13 @@ class DeliveryDefaults:
 
     def for_group(self, image: MetadataImage, group_id: str) -> DeliverySettings:
         def value(name: str) -> object:
-            key = GROUP_KEYS[name]
-            return key.parse(group_override(image, group_id, name) or key.default or "")
+            text = group_override(image, group_id, name)
+            if text is None:
+                text = group_default(self._properties, group_id, name) or ""
+            return GROUP_KEYS[name].parse(text)
 
+        copies = bool(value("errors.deadletterqueue.copy.record.enable"))
+        is_chosen = copies or group_override(image, group_id, DEAD_LETTER_TOPIC) is not None
         return DeliverySettings(
             lock_duration_ms=self.lock_duration_ms.of(image, group_id),
             delivery_count_limit=self._delivery_count_limit.of(image, group_id),
@@ -57,8 +65,9 @@ class DeliveryDefaults:
             may_renew=bool(value("share.renew.acknowledge.enable")),
             read_committed=value("share.isolation.level") == "read_committed",
             offset_reset=str(value("share.auto.offset.reset")),
-            dead_letter_topic=str(value("errors.deadletterqueue.topic.name")),
-            copies_dead_letters=bool(value("errors.deadletterqueue.copy.record.enable")),
+            dead_letter_topic=str(value(DEAD_LETTER_TOPIC)),
+            copies_dead_letters=copies,
+            hides_reasons=not is_chosen and bool(self._properties.string("authorizer.class.name")),
             retry_delay_ms=int(str(value("blumfeld.share.retry.delay.ms"))),
             retry_delay_ms_max=int(str(value("blumfeld.share.retry.delay.max.ms"))),
         )

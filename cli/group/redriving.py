@@ -6,11 +6,11 @@ from cli.group.dead_letters import TOPIC_KEY
 from cli.options import Target
 from cli.output import count
 from cli.records import run_replay
-from cli.terminal import shell_word
-from client.admin.admin import ConfigResource, ResourceType
+from cli.terminal import echo, shell_word
+from client.admin.admin import ConfigResource, ConfigSource, ResourceType
 from client.config import CONSUMER_KEYS, PRODUCER_KEYS
 from cluster.diagnostics.printable import one_line
-from cluster.errors import KafkaError
+from cluster.errors import ErrorCode, KafkaError
 from tools.registry_target import RegistryTarget
 from tools.replay.replay import Choice, open_replay
 from tools.search.decoding import RecordDecoding
@@ -18,6 +18,9 @@ from tools.search.decoding import RecordDecoding
 
 async def redrive(target: Target, group_id: str, *, dry_run: bool, in_doubt: str | None = None) -> None:
     topic = await _dead_letter_topic(target, group_id)
+    if topic is None:
+        echo(one_line(f"{group_id} has no dead letters"))
+        return
 
     def describe(number: int) -> str:
         verb = "would send" if dry_run else "sent"
@@ -33,14 +36,21 @@ async def redrive(target: Target, group_id: str, *, dry_run: bool, in_doubt: str
         await run_replay.send(run, steps, describe, advice=f" -> keep copies in future: {cure}")
 
 
-async def _dead_letter_topic(target: Target, group_id: str) -> str:
+async def _dead_letter_topic(target: Target, group_id: str) -> str | None:
+    """Return None if the group has the default topic, and has not needed it yet."""
     resource = ConfigResource(ResourceType.GROUP, group_id)
     async with open_admin(target) as admin:
         entries = (await admin.describe_configs([resource], names=(TOPIC_KEY,)))[resource]
-    if isinstance(entries, KafkaError):
-        raise entries
-    topic = next((entry.value for entry in entries if entry.name == TOPIC_KEY), None)
-    if not topic:
-        cure = f"blumfeld group config {shell_word(group_id)} --set {TOPIC_KEY}=TOPIC"
-        raise CommandFailed(f"{one_line(group_id)} has no dead-letter topic -> {cure}")
-    return topic
+        if isinstance(entries, KafkaError):
+            raise entries
+        entry = next((each for each in entries if each.name == TOPIC_KEY), None)
+        if entry is None or not entry.value:
+            cure = f"blumfeld group config {shell_word(group_id)} --set {TOPIC_KEY}=TOPIC"
+            raise CommandFailed(f"{one_line(group_id)} has no dead-letter topic -> {cure}")
+        if entry.source is ConfigSource.DEFAULT:
+            found = (await admin.describe_topics([entry.value]))[entry.value]
+            if isinstance(found, KafkaError) and found.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+                # This fails for a misspelt group.
+                await admin.list_share_group_offsets(group_id)
+                return None
+    return entry.value

@@ -2,15 +2,15 @@
 
 from dataclasses import replace
 
+from cluster.metadata.cluster_state import without_state
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import ResourceType
-from cluster.metadata.store_history import without_history
 
 
 def without_node_secrets(image: MetadataImage) -> MetadataImage:
-    """Leave out the brokers' registrations, their own configs, the store's history and the founding id."""
+    """Leave out the brokers' registrations, their own configs, the keys that hold state and the founding id."""
     configs = {
-        (kind, name): without_history(values) if kind is ResourceType.BROKER else values
+        (kind, name): without_state(values) if kind is ResourceType.BROKER else values
         for (kind, name), values in image.configs.items()
         if kind is not ResourceType.BROKER or not name
     }

@@ -49,6 +49,9 @@ REMOVED_TOPICS_MAX = 1000
 #: How many ids of deleted topics are kept.
 REMOVED_TOPIC_IDS_MAX = 10_000
 
+#: With this many replicas, one can fail while every acknowledged record still has two copies.
+SAFE_REPLICA_COUNT = 3
+
 
 @value_class(frozen=True, slots=True, kw_only=True)
 class BrokerImage:
@@ -238,6 +241,11 @@ class MetadataImage:
         """Return all that config records have set for a resource: its configs, and the state of a mirror."""
         values = self.configs.get((kind, name), {})
         return {**values, **self.mirrors[name]} if kind is ResourceType.TOPIC and name in self.mirrors else values
+
+    @property
+    def default_replica_count(self) -> int:
+        """The replication factor of a new topic if nobody has chosen one. Brokers that are down count too."""
+        return min(max(len(self.brokers), 1), SAFE_REPLICA_COUNT)
 
     def cluster_value(self, key: str) -> str:
         """Return a value of the cluster-wide dynamic config, or an empty string."""

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Final, NamedTuple
 
+from cluster.metadata.cluster_state import is_state_key
 from cluster.metadata.history import (
     EVENTS_PER_QUERY_MAX,
     HistoryBlock,
@@ -21,7 +22,6 @@ from cluster.metadata.history import (
     HistoryScope,
 )
 from cluster.metadata.serde import codec
-from cluster.metadata.store_history import is_history_key
 
 #: The history keeps the newest blocks that fit both limits.
 EVENTS_MAX = 50_000
@@ -144,7 +144,7 @@ class HistorySearch:
             and query.node_id in (None, event.node_id)
             and self._is_selected(event.scope)
             # These events are stored, as they are by 0.10.0, but nobody has changed a setting.
-            and not is_history_key(event.text.partition(": ")[2])
+            and not is_state_key(event.text.partition(": ")[2])
         )
 
 

@@ -16,6 +16,7 @@ from .topics import topic_pattern
 _FIELDS = ("timestamp", "partition", "offset", "headers", "key", "value")
 _PROPERTIES = (*(f"print.{each}" for each in _FIELDS), "key.separator", "line.separator", "null.literal")
 _STRING_DESERIALIZER = "org.apache.kafka.common.serialization.StringDeserializer"
+_KAFKA_DEFAULTS = {"isolation.level": "read_uncommitted", "auto.offset.reset": "latest"}
 _POLL_MS = 200
 _POLL_RECORDS = 500
 
@@ -56,7 +57,7 @@ async def main(arguments: Sequence[str]) -> None:
         "auto.offset.reset": (options.from_beginning or options.offset == "earliest") and "earliest",
     }
     given = [*options.command_property, *(f"{key}={value}" for key, value in flags.items() if value)]
-    settings = client_settings(options, internal("client.config").CONSUMER_KEYS, given)
+    settings = _KAFKA_DEFAULTS | client_settings(options, internal("client.config").CONSUMER_KEYS, given)
     if "group.id" not in settings:
         settings = {
             "enable.auto.commit": "false",
@@ -71,6 +72,8 @@ async def main(arguments: Sequence[str]) -> None:
             if (options.offset or "").isdigit():
                 consumer.seek(partition, int(options.offset))
         await _print_records(consumer, options)
+        if str(settings.get("enable.auto.commit", "true")).lower() == "true":
+            await consumer.commit()
 
 
 async def _print_records(consumer: Consumer, options: argparse.Namespace) -> None:

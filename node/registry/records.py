@@ -73,5 +73,11 @@ def highest_ids_record(highest_ids: Mapping[str, int]) -> Record:
     return Record(NOOP_KEY, _encode({"highestIds": dict(sorted(highest_ids.items()))}))
 
 
+def highest_id_in(records: Sequence[Record]) -> int:
+    """Return the highest schema id in records that this module has built, or 0."""
+    schemas = (value for key, value in records if value and json.loads(key)["keytype"] == "SCHEMA")
+    return max((json.loads(each)["id"] for each in schemas), default=0)
+
+
 def _encode(fields: Json) -> bytes:
     return json.dumps(fields, separators=(",", ":"), ensure_ascii=False).encode(errors="backslashreplace")

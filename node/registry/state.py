@@ -31,6 +31,8 @@ class State:
         self.ids_by_guid: dict[str, set[tuple[str, int]]] = {}
         #: By context. Never decreases, so that the id of a permanently deleted schema is not given out again.
         self.highest_ids: dict[str, int] = {}
+        #: Records that the topic no longer has may have used the ids up to this one.
+        self.id_floor = 0
         self.configs: dict[str | None, Json] = {}
         self.modes: dict[str | None, str] = {}
         self.contexts: set[str] = set()

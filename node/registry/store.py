@@ -6,7 +6,8 @@ sequence once, so a decision on an outdated state never enters the log. See docs
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Any, Final
 
 from client.consumer.record_reader import read_records
@@ -17,7 +18,8 @@ from cluster.ids import TopicPartition
 from cluster.records.batch import checksum_matches, iterate_batches
 from cluster.seams import Buffer
 from node.registry.errors import Code, RegistryError
-from node.registry.records import Change, Record
+from node.registry.records import Change, Record, highest_id_in
+from node.registry.reserved_ids import ReservedIds
 from node.registry.state import State
 from node.registry.topic import PRODUCER_ID, End, Topic
 
@@ -43,6 +45,7 @@ class Store:
     def __init__(self, topic: Topic, default_compatibility: str) -> None:
         self.topic = topic
         self.state = State(default_compatibility)
+        self._reserved_ids = ReservedIds(topic)
         self._end: End | None = None
         #: The next offset to read, and the leader epoch of the batch before it.
         self._offset, self._epoch = 0, -1
@@ -80,9 +83,21 @@ class Store:
                 elif not self._is_topic_checked:
                     await self.topic.check_compacted()
                     self._is_topic_checked = True
+                elif not await self._reserve_ids(self._end, records):
+                    continue
                 elif await self._commit(list(records), deadline):
                     return result
         raise failure(ErrorCode.REQUEST_TIMED_OUT, self.topic.name, "other changes came first")
+
+    async def _reserve_ids(self, end: End, records: Sequence[Record]) -> bool:
+        """Reserve the ids in `records`. Return False if they must be decided again, as they may be used already."""
+        state, sequence = self.state, self._next_sequence
+        if not (highest_id := highest_id_in(records)):
+            return True
+        floor = await self._reserved_ids.reserve(end.topic_id, highest_id)
+        is_valid = self.state is state and self._next_sequence == sequence and floor <= state.id_floor
+        self.state.id_floor = max(self.state.id_floor, floor)
+        return is_valid
 
     async def _commit(self, records: list[Record], deadline: Deadline) -> bool:
         """Return whether `records` became the next batch. Only the log tells: a duplicate is acknowledged too."""
@@ -118,7 +133,7 @@ class Store:
     async def _read_to_end(self, deadline: Deadline) -> None:
         end = await self.topic.end(deadline)
         if self._end is not None and (end is None or end.topic_id != self._end.topic_id):
-            self._start_again("was deleted")
+            self._start_again("was deleted", keeps_ids=True)
         self._end = end
         while end is not None and self._offset != end.offset:
             if self._first_end_offset is None:
@@ -128,7 +143,7 @@ class Store:
                 raise failure(data.error_code, self.topic.name, "its first records were deleted: restore a backup")
             has_diverged = data.diverging_epoch is not None and data.diverging_epoch.end_offset >= 0
             if has_diverged or data.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
-                self._start_again("has lost records")
+                self._start_again("has lost records", keeps_ids=True)
                 continue
             if data.error_code:
                 raise failure(data.error_code, self.topic.name)
@@ -140,7 +155,11 @@ class Store:
             self._replay(data.records or b"")
             if not data.records or self._offset > end.offset:
                 break
-        self._is_loaded = True
+        was_loaded, self._is_loaded = self._is_loaded, True
+        if end is not None and not was_loaded and self.state.highest_ids:
+            # An earlier release, a restore or a mirror has reserved none of its ids. Reads do not depend on this.
+            with suppress(KafkaError):
+                await self._reserved_ids.reserve(end.topic_id, max(self.state.highest_ids.values()))
 
     def _lacks_records(self, batches: Buffer, first_end_offset: int, end_offset: int) -> bool:
         """Return whether compaction has removed a record that is newer than the first read. It may be a tombstone."""
@@ -169,8 +188,10 @@ class Store:
                 self._next_batch = records if self._next_batch is None else self._next_batch
             self._offset, self._epoch = header.next_offset, header.leader_epoch
 
-    def _start_again(self, cause: str, level: int = logging.ERROR) -> None:
+    def _start_again(self, cause: str, level: int = logging.ERROR, *, keeps_ids: bool = False) -> None:
         log.log(level, "the topic %s %s: the registry forgets its schemas and reads them again", self.topic.name, cause)
-        self.state = State(self.state.default_compatibility)
+        old, self.state = self.state, State(self.state.default_compatibility)
+        # Clients keep the ids that they have got.
+        self.state.id_floor = max((old.id_floor, *old.highest_ids.values())) if keeps_ids else old.id_floor
         self._offset, self._epoch, self._next_sequence, self._is_topic_checked = 0, -1, 0, False
         self._first_end_offset, self._is_loaded = None, False

@@ -115,6 +115,10 @@ class Topic:
 
     async def create(self) -> None:
         """Create the topic with up to three replicas, unless it exists. Brokers that are down get replicas too."""
+        admin = Admin(cluster=self.cluster)
+        with suppress(KafkaError):
+            # A cluster that is starting responds to this once its brokers have joined.
+            await admin.create_topic(NewTopic(name=self.name, partitions=1), validate_only=True)
         description = await self.cluster.describe(self.cluster.deadline())
         replicas = min(3, len(description.brokers) + len(description.fenced))
         configs = {
@@ -125,7 +129,7 @@ class Topic:
         }
         topic = NewTopic(name=self.name, partitions=1, replication_factor=replicas, configs=configs)
         try:
-            await Admin(cluster=self.cluster).create_topic(topic)
+            await admin.create_topic(topic)
         except KafkaError as error:
             if error.code is ErrorCode.TOPIC_ALREADY_EXISTS:
                 return

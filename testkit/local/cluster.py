@@ -314,7 +314,6 @@ def voter_list(cluster: LocalCluster) -> str:
 
 
 def _base_properties(cluster: LocalCluster, node: LocalNode) -> dict[str, str]:
-    replicas = min(3, len(cluster.nodes))
     return {
         "node.id": str(node.node_id),
         "process.roles": "controller,broker",
@@ -323,8 +322,6 @@ def _base_properties(cluster: LocalCluster, node: LocalNode) -> dict[str, str]:
         "advertised.listeners": f"PLAINTEXT://{HOST}:{node.port}",
         "controller.quorum.voters": voter_list(cluster),
         "log.dir": str(node.directory / "data"),
-        "default.replication.factor": str(replicas),
-        "min.insync.replicas": "2" if replicas == 3 else "1",
         **_LEASE,
     }
 

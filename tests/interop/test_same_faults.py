@@ -35,7 +35,6 @@ class Accepted(NamedTuple):
 
 
 _SENT_AWAY = "the broker closes the connection to send the client away, and kcat then exits"
-_PORT_CLOSED = "the broker closes its port before the client has learned of the new coordinator"
 
 
 def _at_an_election(outcome, observed, with_kafka, reason):
@@ -55,12 +54,6 @@ ACCEPTED = {
         "kafkajs sends": _at_an_election("fails", "6 of 6", "4 of 4", "its retries are out of order"),
         "older-sarama sends": _at_an_election("fails", "5 of 6", "3 of 4", "it gives up a message"),
         "older-kafka-python transact": _at_an_election("breaks", "6 of 6", "4 of 4", "its transaction hangs"),
-    },
-    # "franz-go transact" breaks for the same reason in 2 of 20 runs, so it rarely fails every attempt.
-    "a broker is stopped": {
-        "franz-go consume": Accepted("fails", "6 of 20", _PORT_CLOSED),
-        "older-franz-go consume": Accepted("fails", "6 of 20", _PORT_CLOSED),
-        "older-franz-go transact": Accepted("fails", "16 of 20", _PORT_CLOSED),
     },
 }
 #: Late offsets do not concern a plain producer.

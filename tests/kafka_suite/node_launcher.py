@@ -9,12 +9,22 @@ import importlib
 import os
 import signal
 import sys
+from pathlib import Path
 from typing import NoReturn
 
 from cli.main import main as blumfeld
+from cluster.config.properties import parse_properties, render_properties
 from node.runtime.serving import load_roles
 
 PR_SET_PDEATHSIG = 1
+#: The defaults of Kafka that differ from ours, by the role that reads them. A test's own value wins.
+KAFKAS_DEFAULTS = {
+    "controller": {"default.replication.factor": "1", "min.insync.replicas": "1"},
+    "broker": {
+        "blumfeld.share.kafka.defaults.enable": "true",
+        "errors.deadletterqueue.auto.create.topics.enable": "false",
+    },
+}
 
 
 def main() -> None:
@@ -23,10 +33,18 @@ def main() -> None:
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # The JVM would take a zombie for a running node.
     for line in sys.stdin:
         properties_file, log_file = line.rstrip("\n").split("\t")
+        add_kafkas_defaults(Path(properties_file))
         if pid := os.fork():
             print(pid, flush=True)
         else:
             serve(properties_file, log_file)
+
+
+def add_kafkas_defaults(file: Path) -> None:
+    values = parse_properties(file.read_bytes(), str(file))
+    defaults = KAFKAS_DEFAULTS["controller" if values["process.roles"] == "controller" else "broker"]
+    with file.open("a") as output:
+        output.write("\n" + render_properties({key: value for key, value in defaults.items() if key not in values}))
 
 
 def serve(properties_file: str, log_file: str) -> NoReturn:

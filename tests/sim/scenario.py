@@ -21,6 +21,8 @@ CLIENT_MACHINES: Final = ("client-1", "client-2")
 OFFSETS_PROPERTIES: Final = {
     "offsets.topic.num.partitions": "2",
     "min.insync.replicas": "2",
+    # The share workers set the delay and the dead-letter topic that their plan has.
+    "blumfeld.share.kafka.defaults.enable": "true",
     "log.cleaner.enable": "false",
 }
 #: Few partitions and short sessions. Waiting members and groups do not expire.

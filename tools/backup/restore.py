@@ -21,11 +21,11 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, TopicPartition
 from cluster.metadata import records
 from cluster.metadata.balancing import DRAINED_BROKERS, JOINED_BROKERS
+from cluster.metadata.cluster_state import without_state
 from cluster.metadata.commands import UserCredential
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.mirroring import MIRROR_PARTITIONS, MIRROR_SOURCE, MIRROR_SWITCH
 from cluster.metadata.remote_log import COPIES_MARK, UNFINISHED_RESTORE, EpochStart
-from cluster.metadata.store_history import without_history
 from cluster.metadata.topic_names import REPLAY_LEDGER, SCHEMAS, TRANSACTION_STATE
 from cluster.records.batch import iterate_batches
 from tools.backup.calls import BackupAdmin
@@ -475,7 +475,7 @@ def sliced(items: Sequence[T]) -> Iterator[Sequence[T]]:
 
 
 def without_local_keys(configs: Mapping[str, str]) -> dict[str, str]:
-    return {key: value for key, value in without_history(configs).items() if key not in _LOCAL_KEYS}
+    return {key: value for key, value in without_state(configs).items() if key not in _LOCAL_KEYS}
 
 
 def _changes(values: Mapping[str, str]) -> list[ConfigChange]:

@@ -13,17 +13,19 @@ from typing import Final
 
 from broker.api.admin import broker_loggers
 from broker.api.admin.tiering_checks import check_tiering
+from broker.metadata.live_properties import LiveProperties
 from broker.replication.topic_configs import TopicConfigs
 from cluster.config.keys import BROKER_KEYS, COARSER_UNIT_KEYS, INTERNAL_SEGMENT_BYTES, TOPIC_KEYS
 from cluster.config.properties import BrokerProperties
 from cluster.config.resource_keys import CLIENT_METRICS_KEYS, GROUP_KEYS
+from cluster.config.share_defaults import group_default
 from cluster.config.store import URL_KEY
 from cluster.config.values import ConfigType, Key
+from cluster.metadata.cluster_state import DEFAULT_OF_TWO_REPLICAS, RESERVED_IDS_PREFIX, without_state
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.mirroring import MIRROR_KEY_PREFIX
 from cluster.metadata.records import ResourceType
 from cluster.metadata.releases import V0_6
-from cluster.metadata.store_history import without_history
 from cluster.structures.value_class import value_class
 
 #: Tools take the presence of one of these keys for a throttle, so they are listed only while they are set.
@@ -121,6 +123,8 @@ class ConfigEntries:
 
     def _topic_entry(self, image: MetadataImage, topic: str, name: str) -> ConfigEntry:
         key, overrides = TOPIC_KEYS[name], image.topic_config(topic)
+        if name == "min.insync.replicas" and overrides.get(name) == DEFAULT_OF_TWO_REPLICAS:
+            return _entry(key, "1", [Synonym(name, "1", ConfigSource.DEFAULT)], read_only=False)
         synonyms = [Synonym(name, overrides[name], ConfigSource.TOPIC)] if name in overrides else []
         if key.broker_key:
             synonyms += self._broker_synonyms(image, (key.broker_key, *COARSER_UNIT_KEYS.get(key.broker_key, ())))
@@ -130,7 +134,7 @@ class ConfigEntries:
 
     def of_broker(self, image: MetadataImage) -> Iterator[ConfigEntry]:
         """Yield the entries of this broker sorted by name, and then those that are set for one listener."""
-        overrides = without_history(image.broker_config(self._broker_id))
+        overrides = without_state(image.broker_config(self._broker_id))
         for name in sorted({*(BROKER_KEYS.keys() - _THROTTLE_KEYS), *overrides}):
             key = BROKER_KEYS.get(name)
             if key is None:
@@ -148,9 +152,12 @@ class ConfigEntries:
             ]
             yield _entry(replace(BROKER_KEYS[name], name=prefix + name), value, synonyms, read_only=True)
 
-    def of_all_brokers(self, image: MetadataImage) -> Iterator[ConfigEntry]:
-        """Yield the dynamic defaults of all brokers, sorted by name."""
-        values = without_history(image.configs.get((ResourceType.BROKER, ""), {}))
+    def of_all_brokers(self, image: MetadataImage, keys: Collection[str] = ()) -> Iterator[ConfigEntry]:
+        """Yield the reserved schema ids that `keys` names, and the dynamic defaults of all brokers, sorted by name."""
+        for name in sorted(each for each in keys if each.startswith(RESERVED_IDS_PREFIX)):
+            state = Key(name=name, type=ConfigType.STRING, default="", doc="State of a schema registry.", dynamic=True)
+            yield ConfigEntry(state, image.cluster_value(name), ConfigSource.DYNAMIC_DEFAULT_BROKER, (), False)
+        values = without_state(image.configs.get((ResourceType.BROKER, ""), {}))
         for name in sorted(values):
             key = BROKER_KEYS.get(name)
             if key is None:
@@ -162,13 +169,14 @@ class ConfigEntries:
     def of_group(self, image: MetadataImage, group_id: str) -> Iterator[ConfigEntry]:
         """Yield the entries of a group, sorted by name. The group need not exist."""
         overrides = image.configs.get((ResourceType.GROUP, group_id), {})
+        live = LiveProperties(self._properties, partial(image.broker_config, self._broker_id))
         for name in sorted(GROUP_KEYS):
             key = GROUP_KEYS[name]
             synonyms = [Synonym(name, overrides[name], ConfigSource.GROUP)] if name in overrides else []
             if key.broker_key in BROKER_KEYS:
                 synonyms += self._broker_synonyms(image, (key.broker_key,))
             else:
-                synonyms.append(Synonym(key.broker_key or name, key.default, ConfigSource.DEFAULT))
+                synonyms.append(Synonym(name, group_default(live, group_id, name), ConfigSource.DEFAULT))
             yield _entry(key, synonyms[0].value, synonyms, read_only=False)
 
     def of_client_metrics(self, image: MetadataImage, subscription: str) -> Iterator[ConfigEntry]:
@@ -203,8 +211,12 @@ class ConfigEntries:
             if synonym in values
         ]
         defaults = [synonym for synonym in names if BROKER_KEYS[synonym].default is not None] or [names[0]]
-        synonyms += [Synonym(synonym, BROKER_KEYS[synonym].default, ConfigSource.DEFAULT) for synonym in defaults]
-        return synonyms
+        return synonyms + [Synonym(synonym, _default(image, synonym), ConfigSource.DEFAULT) for synonym in defaults]
+
+
+def _default(image: MetadataImage, name: str) -> str | None:
+    """Tools create topics with the replication factor that they read, so that value must fit the cluster."""
+    return str(image.default_replica_count) if name == "default.replication.factor" else BROKER_KEYS[name].default
 
 
 def _unknown_key_entry(name: str, source: ConfigSource) -> ConfigEntry:

@@ -22,6 +22,7 @@ from typing import Final
 from broker.api.admin import broker_loggers
 from broker.api.admin.config_entries import ConfigEntries, ConfigEntry, ConfigSource
 from broker.api.admin.resource_checks import check_values
+from broker.api.admin.state_topics import CLEANUP_POLICY, check_cleanup_policy
 from broker.api.admin.store_renewals import StoreReader, renewal_keys
 from broker.metadata.cluster_view import live_brokers
 from broker.metadata.commands import TIMEOUT_MS_MIN, Controller, submit_and_wait
@@ -30,6 +31,7 @@ from broker.requests.responses import HandlerResult, RequestContext
 from broker.requests.turns import in_turns
 from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode, KafkaError
+from cluster.metadata.cluster_state import is_state_key, without_state
 from cluster.metadata.commands import (
     ConfigChange,
     ConfigChanges,
@@ -42,7 +44,6 @@ from cluster.metadata.commands import (
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import ResourceType
 from cluster.metadata.results import CommandFailed, ConfigsAltered
-from cluster.metadata.store_history import is_history_key, without_history
 from cluster.metadata.topic_names import is_legal_name
 from cluster.tasks.steps import Steps, collect
 from cluster.wire.messages.configs import (
@@ -143,7 +144,7 @@ class ConfigsApi:
                     raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"topic {name} does not exist")
                 return self._entries.of_topic(image, name, keys)
             case ResourceType.BROKER if name == "":
-                return self._entries.of_all_brokers(image)
+                return self._entries.of_all_brokers(image, keys)
             case ResourceType.BROKER if name == str(self._broker_id):
                 return self._entries.of_broker(image)
             case ResourceType.BROKER:
@@ -187,7 +188,7 @@ class ConfigsApi:
             ),
             validate_only=request.validate_only,
         )
-        result = await self._alter(self._sparing_history(command))
+        result = await self._alter(self._sparing_state(command))
         return AlterConfigsResponse(responses=_alter_responses(request.resources, result, local_results))
 
     @serves(INCREMENTAL_ALTER_CONFIGS, "0-1")
@@ -241,15 +242,15 @@ class ConfigsApi:
             return ConfigsAltered(resources=())
         return await submit_and_wait(self._controller, command, ALTER_TIMEOUT_MS)
 
-    def _sparing_history(self, command: ReplaceConfigs) -> IncrementalAlterConfigs | ReplaceConfigs:
-        """Clients do not see the record of the store's history, and a broker may add to that record at any moment."""
+    def _sparing_state(self, command: ReplaceConfigs) -> IncrementalAlterConfigs | ReplaceConfigs:
+        """Clients do not see the keys that hold state, and a broker may add to those keys at any moment."""
         configs = self._controller.image.configs
         stored = [configs.get((each.resource_type, each.resource_name), {}) for each in command.resources]
-        if not any(is_history_key(key) for values in stored for key in values):
+        if not any(is_state_key(key) for values in stored for key in values):
             return command
         resources = []
         for item, values in zip(command.resources, stored, strict=True):
-            omitted = sorted(without_history(values).keys() - {each.key for each in item.configs})
+            omitted = sorted(without_state(values).keys() - {each.key for each in item.configs})
             changes = (
                 *(ConfigChange(key=each.key, operation=ConfigOperation.SET, value=each.value) for each in item.configs),
                 *(ConfigChange(key=key, operation=ConfigOperation.DELETE) for key in omitted),
@@ -274,6 +275,7 @@ class ConfigsApi:
                 _check_name(item.resource_type, item.resource_name)
                 check_values(self._properties, item.resource_type, self._stored(item), values)
                 if item.resource_type == ResourceType.TOPIC:
+                    _check_cleanup_policy(item, values)
                     self._entries.check_topic(self._controller.image, self._stored(item), values)
             except KafkaError as error:
                 local_results[_resource_key(item)] = (error.code, error.message)
@@ -323,6 +325,17 @@ class ConfigsApi:
 def _check_name(kind: int, name: str) -> None:
     if not name and kind in (ResourceType.GROUP, ResourceType.CLIENT_METRICS):
         raise KafkaError(ErrorCode.INVALID_REQUEST, "the name of the resource must not be empty")
+
+
+def _check_cleanup_policy(
+    item: AlterConfigsResource | IncrementalAlterConfigsResource, values: Mapping[str, str | None]
+) -> None:
+    if CLEANUP_POLICY in values:
+        check_cleanup_policy(item.resource_name, values[CLEANUP_POLICY])
+    if isinstance(item, IncrementalAlterConfigsResource):
+        for each in item.configs:
+            if (each.name, each.config_operation) == (CLEANUP_POLICY, ConfigOperation.APPEND):
+                check_cleanup_policy(item.resource_name, each.value)
 
 
 def _list_resources(image: MetadataImage, types: Collection[int], listener: str) -> Steps[ListConfigResourcesResponse]:

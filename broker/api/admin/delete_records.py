@@ -10,16 +10,19 @@ controller has committed the offset.
 With tagged fields of ours, a client instead gives up damaged offsets of the replica on this broker, for any topic.
 Other tagged fields have that replica compacted now, or allow the deletion in a compacted topic.
 
-Differs from Kafka: the response does not wait for the followers. A new leader that has not learned the offset yet may
-still serve the deleted records, which a client cannot distinguish from a late response.
+As in Kafka, the response also waits until the in-sync followers have the offset, so that no later leader serves the
+records.
 """
 
+import asyncio
 from collections.abc import Awaitable, Callable
+from typing import NamedTuple
 
 from broker.log.config import CleanupPolicy
 from broker.maintenance.compactor import RequestCompaction
 from broker.maintenance.repair.loop import LogRepair
 from broker.replication.lookup import ReplicaLookup
+from broker.replication.partition import Partition
 from broker.requests.registry import serves
 from broker.requests.responses import HandlerResult, RequestContext
 from broker.tiering.commits import Commits, alteration
@@ -27,6 +30,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.metadata.commands import RemoteLogAlteration
 from cluster.metadata.topic_names import INTERNAL_TOPICS
+from cluster.seams import Clock
 from cluster.wire.messages.topics import (
     DAMAGED_RECORDS,
     DELETE_RECORDS,
@@ -38,12 +42,17 @@ from cluster.wire.messages.topics import (
     DeleteRecordsTopicResult,
 )
 
-#: The result of each deletion, and for a tiered partition the log start offset that is still to be committed.
-_Deletions = list[tuple[DeleteRecordsPartitionResult, RemoteLogAlteration | None]]
 #: Kafka deletes from a single replica even with a timeout of 0, so such a request needs time for a write here.
 _SAVE_WAIT_MS_MIN = 1000
 #: Takes a timeout in ms, and returns whether the erasures are stored.
 WaitForErasures = Callable[[int], Awaitable[bool]]
+
+
+class _Deletion(NamedTuple):
+    result: DeleteRecordsPartitionResult
+    partition: Partition
+    #: For a tiered partition, the log start offset that is still to be committed.
+    due: RemoteLogAlteration | None
 
 
 class DeleteRecordsApi:
@@ -55,7 +64,9 @@ class DeleteRecordsApi:
         commits: Commits,
         compact: RequestCompaction | None,
         wait_for_erasures: WaitForErasures | None,
+        clock: Clock,
     ) -> None:
+        self._clock = clock
         self._wait_for_erasures = wait_for_erasures
         self._compact = compact
         self._commits = commits
@@ -66,7 +77,7 @@ class DeleteRecordsApi:
     def delete_records(
         self, request: DeleteRecordsRequest, context: RequestContext
     ) -> HandlerResult[DeleteRecordsResponse]:
-        deletions: _Deletions = []
+        deletions: list[_Deletion] = []
         response = DeleteRecordsResponse(
             topics=[
                 DeleteRecordsTopicResult(
@@ -75,25 +86,34 @@ class DeleteRecordsApi:
                 for topic in request.topics
             ]
         )
-        if self._wait_for_erasures is None and all(due is None for _, due in deletions):
-            return response
         return self._store(deletions, response, request.timeout_ms) if deletions else response
 
     async def _store(
-        self, deletions: _Deletions, response: DeleteRecordsResponse, timeout_ms: int
+        self, deletions: list[_Deletion], response: DeleteRecordsResponse, timeout_ms: int
     ) -> DeleteRecordsResponse:
-        if self._wait_for_erasures and not await self._wait_for_erasures(max(timeout_ms, _SAVE_WAIT_MS_MIN)):
-            for result, _ in deletions:
-                result.low_watermark, result.error_code = -1, ErrorCode.REQUEST_TIMED_OUT
+        wait_ms = max(timeout_ms, _SAVE_WAIT_MS_MIN)
+        confirmations = [
+            (each.result, _confirm(each.partition, self._clock.now_ms() + wait_ms))
+            for each in deletions
+            if each.partition.tiers.remote is None
+        ]
+        if self._wait_for_erasures and not await self._wait_for_erasures(wait_ms):
+            for each in deletions:
+                _fail(each.result, ErrorCode.REQUEST_TIMED_OUT)
             return response
-        tiered = [(result, due) for result, due in deletions if due is not None]
+        tiered = [(result, due) for result, _, due in deletions if due is not None]
         errors = await self._commits.commit_all([due for _, due in tiered], timeout_ms) if tiered else []
         for (result, _), error in zip(tiered, errors, strict=True):
             if error is not None:
-                result.low_watermark, result.error_code = -1, error.code
+                _fail(result, error.code)
+        for result, confirmation in confirmations:
+            if (code := await confirmation) is not ErrorCode.NONE:
+                _fail(result, code)
         return response
 
-    def _delete(self, topic: str, item: DeleteRecordsPartition, deletions: _Deletions) -> DeleteRecordsPartitionResult:
+    def _delete(
+        self, topic: str, item: DeleteRecordsPartition, deletions: list[_Deletion]
+    ) -> DeleteRecordsPartitionResult:
         try:
             if item.offset == DAMAGED_RECORDS and self._repair is not None and item.last_damaged_offset >= 0:
                 name = TopicPartition(topic, item.partition_index)
@@ -117,5 +137,24 @@ class DeleteRecordsApi:
             )
         result = DeleteRecordsPartitionResult(partition_index=item.partition_index, low_watermark=low_watermark)
         is_due = low_watermark > partition.tiers.start_offset
-        deletions.append((result, alteration(partition, low_watermark) if is_due else None))
+        deletions.append(_Deletion(result, partition, alteration(partition, low_watermark) if is_due else None))
         return result
+
+
+def _confirm(partition: Partition, deadline_ms: int) -> asyncio.Future[ErrorCode]:
+    """Ask the in-sync followers for an echo, which follows the new log start offset on their streams."""
+    outcome: asyncio.Future[ErrorCode] = asyncio.get_running_loop().create_future()
+
+    def complete(code: ErrorCode) -> None:
+        if not outcome.done():
+            outcome.set_result(code)
+
+    try:
+        partition.leading().confirm(deadline_ms, complete)
+    except KafkaError as error:
+        complete(error.code)
+    return outcome
+
+
+def _fail(result: DeleteRecordsPartitionResult, code: ErrorCode) -> None:
+    result.low_watermark, result.error_code = -1, code

@@ -17,7 +17,9 @@ from functools import partial
 from typing import Any, Final
 
 from broker.api.admin.config_entries import ConfigEntries, ConfigEntry, ConfigSource
+from broker.api.admin.state_topics import CLEANUP_POLICY, check_cleanup_policy, why_no_more_partitions
 from broker.metadata.commands import Controller, submit_and_wait
+from broker.metadata.topic_defaults import SCHEMAS_TOPIC
 from broker.quotas.mutation_quota import MESSAGE as QUOTA_EXCEEDED
 from broker.quotas.mutation_quota import MutationQuota
 from broker.requests.registry import Handle, serves
@@ -85,7 +87,7 @@ class TopicsApi:
         quota: MutationQuota,
         internal_topics: Sequence[NewTopic],
     ) -> None:
-        self._internal_topics = {topic.name: topic for topic in internal_topics}
+        self._internal_topics = {topic.name: topic for topic in (*internal_topics, SCHEMAS_TOPIC)}
         self._default_partitions = default_partitions
         self._quota = quota
         self._controller = controller
@@ -146,7 +148,7 @@ class TopicsApi:
             return
         if topic.num_partitions == -1:
             topic.num_partitions = configured.partitions
-        if topic.replication_factor == -1:
+        if topic.replication_factor == -1 and configured.replication_factor != -1:
             active = sum(broker.active for broker in self._controller.image.brokers.values())
             topic.replication_factor = min(configured.replication_factor, max(active, 1))
 
@@ -176,8 +178,10 @@ class TopicsApi:
         )
 
     def _config_refusal(self, topic: CreatableTopic) -> CreatedTopic | None:
+        configs = {each.name: each.value for each in topic.configs}
         try:
-            self._configs.check_topic(self._controller.image, {}, {each.name: each.value for each in topic.configs})
+            check_cleanup_policy(topic.name, configs.get(CLEANUP_POLICY))
+            self._configs.check_topic(self._controller.image, {}, configs)
         except KafkaError as error:
             return CreatedTopic(name=topic.name, error_code=error.code, error_message=error.message)
         return None
@@ -269,6 +273,21 @@ class TopicsApi:
 
     @serves(CREATE_PARTITIONS, "0-3")
     async def create_partitions(
+        self, request: CreatePartitionsRequest, context: RequestContext
+    ) -> CreatePartitionsResponse:
+        refused = {topic.name: reason for topic in request.topics if (reason := why_no_more_partitions(topic.name))}
+        request.topics = [topic for topic in request.topics if topic.name not in refused]
+        response = await self._add_partitions_within_quota(request, context)
+        response.results = [
+            *response.results,
+            *(
+                CreatePartitionsTopicResult(name=name, error_code=ErrorCode.POLICY_VIOLATION, error_message=reason)
+                for name, reason in refused.items()
+            ),
+        ]
+        return response
+
+    async def _add_partitions_within_quota(
         self, request: CreatePartitionsRequest, context: RequestContext
     ) -> CreatePartitionsResponse:
         if request.validate_only:

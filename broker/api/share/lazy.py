@@ -68,3 +68,6 @@ class LazyShareGroups:
 
     def load_failures(self) -> list[str]:
         return self._share_groups.coordinator.load_failures() if self._has_state_topic else []
+
+    def dead_letter_problems(self) -> list[tuple[str, str]]:
+        return self._share_groups.dead_letter_problems() if self._has_state_topic else []

@@ -131,7 +131,10 @@ class CommandSubmitter:
         assert isinstance(command, Command), "the union is closed"
         wait_ms = self._settings.wait_applied_ms if wait_applied else 0
 
+        obstacle = "no controller responded in time"
+
         async def attempt(controller_id: int, attempt_ms: int) -> AppliedCommand | None:
+            nonlocal obstacle
             request = SubmitRequest(
                 client=self._context.identity.incarnation_id,
                 sequence=sequence,
@@ -143,11 +146,14 @@ class CommandSubmitter:
             outcome = await self._call(
                 controller_id, SUBMIT, codec(SubmitRequest).encode(request), attempt_ms + wait_ms
             )
+            if isinstance(outcome, Overloaded):
+                obstacle = "the controller is busy, or waits for the brokers of a new cluster to start"
             return outcome if isinstance(outcome, AppliedCommand) else None
 
-        return await self._retry_on_active(
-            attempt, deadline_ms, f"{type(command).__name__}: no controller responded in time"
-        )
+        try:
+            return await self._retry_on_active(attempt, deadline_ms, "")
+        except KafkaError as error:
+            raise KafkaError(error.code, f"{type(command).__name__}: {obstacle}") from None
 
     async def _retry_on_active(
         self, attempt: Callable[[int, int], Awaitable[R | None]], deadline_ms: int, timeout_message: str

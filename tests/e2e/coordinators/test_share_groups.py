@@ -89,7 +89,7 @@ def test_the_worker_pool_of_the_manual_runs(cluster, tmp_path):
     assert [each.returncode for each in workers] == [0, 0]
     assert lines == ["1", "16", "4", *(f"attempt {number} failed" for number in range(1, 6))]
     output = shell(inspection)
-    assert re.search(r"\nthree .*__dlq.errors.topic=jobs.*count=5.*threshold.*exception=ValueError: invalid", output)
+    assert re.search(r"\n__dlq.errors.topic=jobs.*count=5.*threshold.*exception=ValueError: invalid", output)
     assert "sent 1 dead letter of workers" in output
     assert "sent 0 dead letters" in command(cluster, "group", "redrive", "workers")
     assert command(cluster, "consume", "jobs", "--share", "workers", "-e").split() == ["three"]
@@ -227,35 +227,47 @@ def test_rejected_records_reach_a_dead_letter_topic_on_another_broker(cluster):
     ]
 
 
-def test_dead_letters_go_only_to_a_topic_that_allows_them_or_is_created_for_them(cluster):
-    make_queue(cluster, "refused", 5)
+def test_a_job_waits_until_its_dead_letter_topic_allows_it_or_is_created_for_it(cluster):
+    make_queue(cluster, "refused", 1)
     cluster.create_topic("dlq.closed")
     cluster.create_topic("unprefixed", **{"errors.deadletterqueue.group.enable": "true"})
+    cluster.create_topic("dlq_taken")
+
+    def name(topic):
+        """Return the warning of the command that names the topic."""
+        setting = f"--set=errors.deadletterqueue.topic.name={topic}"
+        return blumfeld("group", "config", "refused", setting, "-b", cluster.bootstrap).stderr
+
+    def wait_for_status(cause):
+        arguments = ("cluster", "status", "-b", cluster.bootstrap)
+        wait_for(lambda: cause in blumfeld(*arguments, check=False).stdout or None, cause)
+
     with worker(cluster, "refused") as consumer, Admin(bootstrap_servers=cluster.bootstrap) as admin:
-
-        def reject_into(topic):
-            """Return the warning of the command that names the topic."""
-            setting = f"--set=errors.deadletterqueue.topic.name={topic}"
-            warning = blumfeld("group", "config", "refused", setting, "-b", cluster.bootstrap).stderr
-            record = take(consumer)
-            record.reject()
-            wait_for(
-                lambda: admin.list_share_group_offsets("refused")[0].start_offset > record.offset or None,
-                "an archived record",
-            )
-            return warning
-
-        assert "does not allow them" in reject_into("dlq.closed")
-        assert "does not start with 'dlq.'" in reject_into("unprefixed")
-        assert "does not exist" in reject_into("dlq.new")
-        command(cluster, "cluster", "config", "--set=errors.deadletterqueue.auto.create.topics.enable=true")
-        assert not reject_into("dlq.new")
-        cluster.create_topic("dlq_taken")
-        # Its creation fails, as the two names collide.
-        reject_into("dlq.taken")
-    for topic, offsets in {"dlq.closed": [], "unprefixed": [], "dlq.new": ["3"]}.items():
+        assert "does not allow them" in name("dlq.closed")
+        take(consumer).reject()
+        wait_for_status("errors.deadletterqueue.group.enable=true")
+        assert "does not start with 'dlq.'" in name("unprefixed")
+        wait_for_status("must start with")
+        name("dlq.taken")
+        wait_for_status("collides")
+        assert admin.list_share_group_offsets("refused")[0].start_offset == 0
+        assert not name("dlq.new")
+        wait_for(lambda: admin.list_share_group_offsets("refused")[0].start_offset or None, "an archived record")
+    for topic, offsets in {"dlq.closed": [], "unprefixed": [], "dlq.new": ["0"]}.items():
         headers = command(cluster, "consume", topic, "--from", "beginning", "-e", "-f", "%h\\n")
         assert re.findall(r"offset=(\d)", headers) == offsets
+
+
+def test_redrive_sends_the_jobs_of_a_group_without_settings_back(cluster):
+    make_queue(cluster, "plain", 1)
+    assert "no dead letters" in command(cluster, "group", "redrive", "plain")
+    with worker(cluster, "plain") as consumer, Admin(bootstrap_servers=cluster.bootstrap) as admin:
+        take(consumer).reject()
+        wait_for(lambda: admin.list_share_group_offsets("plain")[0].start_offset or None, "an archived record")
+        assert "sent 1 dead letter" in command(cluster, "group", "redrive", "plain")
+        job = take(consumer)
+        job.accept()
+    assert (job.offset, job.value) == (1, b"0")
 
 
 def test_a_worker_that_closes_leaves_its_group_though_the_coordinator_has_moved(cluster):

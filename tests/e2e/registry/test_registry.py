@@ -14,24 +14,19 @@ from pathlib import Path
 
 import pytest
 
+from blumfeld.sync import Admin
 from blumfeld.testing import _wait_for, local_cluster
 from testkit.local.cluster import CONTROLLER_PORT_OFFSET
 from testkit.local.free_ports import free_ports
 from tests.e2e.manual.shown_output import assert_shown
 from tests.e2e.registry.registry_calls import BOX, call, id_for, record
-from tests.releases import extract
 from tests.unit.node.registry.protobuf_files import JAVA, PYTHON, SERIALIZERS, SOURCE
-
-#: 0.11.0, the last release without companion subjects.
-BEFORE_COMPANIONS = "f2b0ca7b"
 
 
 @contextmanager
-def registry(servers, source=None):
-    """`source` is the directory of another release."""
+def registry(servers):
     command = [sys.executable, "-P", "-m", "blumfeld", "registry", "-b", servers, "--port", "0"]
-    variables = os.environ | ({"PYTHONPATH": str(source)} if source else {})
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=variables) as process:
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
         try:
             yield process, process.stdout.readline().split()[-1]
         finally:
@@ -164,7 +159,8 @@ def is_read_right(writer, url, id):
 @pytest.mark.parametrize("way", ["backup", "mirror"])
 def test_a_copy_of_a_registry_has_the_ids_of_both_numberings(tmp_path, way):
     with local_cluster(1) as old, local_cluster(1) as new:
-        id_for(SOURCE, old.schema_registry_url, "s-value", "/versions")
+        for writer in (SOURCE, PYTHON):
+            id_for(writer, old.schema_registry_url, "s-value", "/versions")
         source, destination = old.bootstrap_servers, new.bootstrap_servers
         lines = {
             "backup": [f"backup {tmp_path}/saved -b {source}", f"restore {tmp_path}/saved -b {destination}"],
@@ -177,17 +173,20 @@ def test_a_copy_of_a_registry_has_the_ids_of_both_numberings(tmp_path, way):
         assert (is_read_right(PYTHON, url, 2), call(f"{url}/subjects")) == (True, ["s-value"])
 
 
-def test_a_release_without_companions_serves_their_ids_and_its_own_ids_stay(tmp_path):
-    source = extract(BEFORE_COMPANIONS, tmp_path)
-    with local_cluster(1) as cluster, registry(cluster.bootstrap_servers, source) as (_, old):
-        new = cluster.schema_registry_url
-        assert id_for(SOURCE, old, "s", "/versions") == id_for(PYTHON, old, "s") == id_for(PYTHON, new, "s") == 1
-        assert (id_for(SOURCE, new, "s", "/versions"), id_for(JAVA, new, "s")) == (1, 2)
-        assert (is_read_right(JAVA, old, 2), id_for(JAVA, old, "s"), call(f"{old}/subjects")) == (True, 1, ["s"])
-        assert call(f"{old}/subjects/other/versions", "POST", schema='"int"') == {"id": 3}
-
-        assert call(f"{old}/subjects/s", "DELETE") == call(f"{old}/subjects/s?permanent=true", "DELETE") == [1]
-        assert (id_for(SOURCE, old, "s", "/versions"), id_for(JAVA, new, "s")) == (4, 2)
+@pytest.mark.parametrize("restarts", [False, True])
+def test_no_id_is_used_again_after_the_topic_was_deleted(restarts):
+    with local_cluster(1) as cluster, ExitStack() as stack:
+        process, url = stack.enter_context(registry(cluster.bootstrap_servers))
+        ids = []
+        for schema in ('"int"', '"long"', '"string"'):
+            ids.append(call(f"{url}/subjects/s/versions", "POST", schema=schema)["id"])
+            if restarts:
+                process.kill()
+            with Admin(bootstrap_servers=cluster.bootstrap_servers) as admin:
+                admin.delete_topic("_schemas")
+            if restarts:
+                process, url = stack.enter_context(registry(cluster.bootstrap_servers))
+        assert ids == [1, 1001, 2001]
 
 
 def test_a_secured_cluster_wants_logins_and_the_rights_on_the_topic(tmp_path, blumfeld):
@@ -214,12 +213,9 @@ def test_a_secured_cluster_wants_logins_and_the_rights_on_the_topic(tmp_path, bl
         assert code("/config", "PUT", admin, compatibility="NONE") is None
         assert code("/mode/orders-value", "PUT", mode=None) == 40301
 
-        # The owner's permission covers the companion, and a lookup needs none.
-        assert code("/subjects/orders-key/versions", "POST", **BOX.request(SOURCE)) is None
-        assert code("/subjects/other-key/versions", "POST", admin, **BOX.request(SOURCE)) is None
-        for subject in ("orders-key", "other-key"):
-            assert call(f"{url}/subjects/{subject}", "POST", "ann:secret-of-ann", tls, **BOX.request(JAVA))["id"] == 3
-        assert code("/subjects/orders-key%23indexes?permanent=true", "DELETE") == 40301
+        # A lookup needs no permission.
+        assert code("/subjects/other-key/versions", "POST", admin, **BOX.request(JAVA)) is None
+        assert call(f"{url}/subjects/other-key", "POST", "ann:secret-of-ann", tls, **BOX.request(JAVA))["id"] == 2
 
         blumfeld("down")
         blumfeld(
@@ -228,7 +224,7 @@ def test_a_secured_cluster_wants_logins_and_the_rights_on_the_topic(tmp_path, bl
         )
         assert register_when_listening(listener, tls=tls)["error_code"] == 401
         assert register_when_listening(listener, tls=tls, login="ann:secret-of-ann")["error_code"] == 40301
-        assert register_when_listening(listener, tls=tls, login=admin) == {"id": 4}
+        assert register_when_listening(listener, tls=tls, login=admin) == {"id": 3}
     finally:
         blumfeld("down")
 

@@ -1,7 +1,7 @@
 """A cluster with every kind of state upgrades from the last release, and goes back, node by node under load.
 
 Each release writes state with its own commands. After the nodes have changed their release, every command must give
-the answers that it gave before. Protobuf records with a companion's id keep their type after the way back, and after a
+the answers that it gave before. Protobuf records of both numberings keep their type after the way back, and after a
 second upgrade. Clusters that this release has created go back too.
 """
 
@@ -222,8 +222,8 @@ def state_that_must_survive(lab, name):
 def write_both_numberings(lab):
     """Write a Box.Lid, which follows a map, under the id of each numbering. Return the ids by writer."""
     url = lab.cluster.local.schema_registry_url
-    ids = {SOURCE: id_for(SOURCE, url, "boxes-value", "/versions"), PYTHON: id_for(PYTHON, url, "boxes-value")}
-    assert call(f"{url}/subjects/boxes-value%23indexes/versions/1?deleted=true")["id"] == ids[PYTHON] != ids[SOURCE]
+    ids = {writer: id_for(writer, url, "boxes-value", "/versions") for writer in (SOURCE, PYTHON)}
+    assert ids[PYTHON] != ids[SOURCE]
     for writer, index in (SOURCE, 0), (PYTHON, 1):
         lab.send("boxes", id_prefix(ids[writer]) + write_path((0, index)) + b"\x0a\x03red")
     return ids

@@ -19,7 +19,7 @@ class Site(StoryCluster):
     """With `failing="brokers"`, the controllers stay up, as if they had machines of their own."""
 
     def __init__(self, seed=1, failing="nodes", settings=()):
-        super().__init__({"default.replication.factor": "3", "min.insync.replicas": "2", **dict(settings)}, seed=seed)
+        super().__init__(dict(settings), seed=seed)
         #: How long after its controller a broker starts.
         self._loading_s = 3 * (seed % 2)
         self._roles = ("broker", "controller") if failing == "nodes" else ("broker",)

@@ -1,6 +1,6 @@
 """The table of guarantees, and the ways and orders in which three nodes go down and come back.
 
-The nodes have the settings of `blumfeld up`, and otherwise the defaults. BLUMFELD_OUTAGES=n runs n of the outages,
+The nodes have only their addresses, and otherwise the defaults. BLUMFELD_OUTAGES=n runs n of the outages,
 from the number BLUMFELD_FIRST_OUTAGE on.
 """
 

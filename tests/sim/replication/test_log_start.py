@@ -76,6 +76,8 @@ def test_a_leader_that_is_replaced_just_after_its_retention_reports_no_damage(ca
         logging.disable(logging.NOTSET)
         await lab.create(**LOCAL)
         await lab.write(range(30))
+        # A frame with the last high watermark would also carry the deletion.
+        await asyncio.sleep(1)
         former = lab.state().leader
         log = lab.replica().log
         repair, counted = lab.world.machines[former].running["broker"].server._maintenance.repair, []

@@ -294,7 +294,7 @@ def test_a_restore_leaves_out_the_steps_that_an_earlier_release_has_saved_as_con
         await begin(lab)
 
     with monkeypatch.context() as patch:
-        patch.setattr(exports, "without_history", dict)
+        patch.setattr(exports, "without_state", dict)
         (old := TieredCluster(SETTINGS)).run(with_a_step)
     TieredCluster(SETTINGS, seed=7, objects=old.store.objects).run(story)
 

@@ -6,7 +6,6 @@ An acknowledged id or version never changes its meaning, and each serializer get
 import asyncio
 import json
 import math
-import re
 from contextlib import asynccontextmanager
 from random import Random
 from typing import NamedTuple
@@ -25,8 +24,8 @@ from tests.unit.node.registry.protobuf_files import SERIALIZERS, WRITERS, Box
 from tools.target import Target
 
 SUBJECTS = ("a", "b")
-#: The subject of Protobuf files that need two ids, and its companion.
-BOXES, COMPANION = "boxes", "boxes#indexes"
+#: The subject of Protobuf files that need two ids.
+BOXES = "boxes"
 #: Stands for more than a day: brokers close idle connections, forget producers, and remove tombstones.
 LONG_S = 12
 PROPERTIES = {
@@ -193,11 +192,6 @@ class Registries(StoryCluster):
         self.loop.kill(fresh.process)
         self.history.check_versions()
         assert listings[0] == listings[1] == listings[2] is not None, f"registry: the instances differ: {listings}"
-        owners, companions = (
-            {re.search(r"package (\w+)", it["schema"])[1] for it in listings[0] if it["subject"] == subject}
-            for subject in (BOXES, COMPANION)
-        )
-        assert owners == companions, f"registry: the files {owners} have the companions {companions}"
 
     # Faults
 

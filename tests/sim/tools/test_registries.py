@@ -5,7 +5,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from node.registry import companions, store
+from node.registry import store
 from node.registry.state import State
 from node.registry.store import Store
 from tests.levels import ALL, LEVEL_VARIABLE
@@ -22,7 +22,6 @@ FAULTS = [
     ),
     Fault("a missed tombstone goes unnoticed", Store._read_to_end, "if self._lacks_", "if False and self._lacks_"),
     Fault("any batch counts as the own one", Store._commit, " and self._next_batch == records", ""),
-    Fault("a companion outlives its owner", companions.left_over, "return companions\n", "return []\n"),
     Fault("an id is given out again", State._note_id, "max(id, self.highest_ids.get(context, 0))", "id"),
 ]
 

@@ -24,7 +24,10 @@ def start(world, broker, file, disk=0):
     """Start or restart a broker, and return its registration."""
     if broker in world.image.brokers:
         world.fence(broker)
-    command = replace(registration(broker, world.index, directory=disk), setup=setup_of(BrokerProperties.of(file)))
+    command = replace(
+        registration(broker, world.index, directory=disk),
+        setup=setup_of(BrokerProperties.of(file), has_controller=True),
+    )
     world.do(command)
     world.unfence(broker)
     return command

@@ -29,10 +29,10 @@ def test_a_codec_has_its_own_level() -> None:
         assert configs.log_config(MetadataImage(), "t").compression_level == level
 
 
-def test_the_topics_with_state_are_flushed_only_while_another_topic_is() -> None:
+def test_the_topics_with_state_are_flushed_while_another_topic_is_and_the_schemas_always() -> None:
     state_topics = (*INTERNAL_TOPICS, "_schemas", "__blumfeld_mirror", "_blumfeld_replays")
     configs = TopicConfigs(BrokerProperties.of({}), 1)
-    for value, expected in (("2", set()), ("1", {"payments", *state_topics}), ("1000", set())):
+    for value, expected in (("2", {"_schemas"}), ("1", {"payments", *state_topics}), ("1000", {"_schemas"})):
         image = MetadataImage(configs={(ResourceType.TOPIC, "payments"): {"flush.messages": value}})
         topics = ("payments", "clicks", *state_topics)
         assert {each for each in topics if configs.replication_config(image, each).group_commit} == expected

@@ -1,6 +1,5 @@
-"""A given-up record needs another attempt until its dead letter is written, unless no attempt can succeed."""
+"""A given-up record needs another attempt until its dead letter is written."""
 
-import asyncio
 from types import SimpleNamespace
 
 import pytest
@@ -17,13 +16,16 @@ from cluster.records.record import decode_records
 from cluster.seams import Unavailable
 from cluster.wire.messages.produce import PartitionProduceResponse, ProduceResponse, TopicProduceResponse
 from tests.fakes.clocks import LoopClock
+from tests.fakes.virtual_loop import run
 from tests.unit.broker.api.rig import cluster_image, partition_image
 
 TOPIC = "dlq.orders"
 
 
-def finished_offsets(outcome, refused=None):
-    """Give up offsets 4 and 7. `outcome` is the error code of their write, or the exception that it raises.
+def write(outcome, refused=None):
+    """Give up offsets 4 and 7. Return the finished offsets, and the problems that the status shows.
+
+    `outcome` is the error code of their write, or the exception that it raises.
 
     With `refused`, only a batch with the dead letter of that offset fails.
     """
@@ -47,33 +49,40 @@ def finished_offsets(outcome, refused=None):
             properties=LiveProperties(BrokerProperties.of({}), dict),
             clock=LoopClock(),
         )
-        source = SimpleNamespace(topic="orders", partition=0, topic_id=ZERO_UUID, role=SimpleNamespace(leader_epoch=0))
+        source = SimpleNamespace(
+            topic="orders", partition=0, topic_id=ZERO_UUID, key=0, role=SimpleNamespace(leader_epoch=0)
+        )
         pending = [GivenUp(offset, delivery_count=5, is_rejected=False) for offset in (4, 7)]
-        return await writer.write("workers", source, DeliverySettings(dead_letter_topic=TOPIC), pending)
+        finished = await writer.write("workers", source, DeliverySettings(dead_letter_topic=TOPIC), pending)
+        outcomes.extend((finished, [text for text, _ in writer.problems()]))
 
-    return asyncio.run(main())
+    outcomes = []
+    run(main)
+    return tuple(outcomes)
 
 
 def test_a_written_dead_letter_is_finished():
-    assert finished_offsets(ErrorCode.NONE) == [4, 7]
+    assert write(ErrorCode.NONE) == ([4, 7], [])
 
 
 @pytest.mark.parametrize(
     "outcome",
     [Unavailable("dead"), ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.NOT_ENOUGH_REPLICAS, ErrorCode.REQUEST_TIMED_OUT],
 )
-def test_a_failure_that_may_pass_is_retried(outcome, caplog):
-    assert finished_offsets(outcome) == []
-    assert "and will retry" in caplog.text
+def test_a_failure_that_may_pass_is_retried_before_the_status_shows_it(outcome, caplog):
+    assert write(outcome) == ([], [])
+    assert "given up in orders wait" in caplog.text
 
 
-def test_a_failure_that_cannot_pass_is_logged_and_not_retried(caplog):
-    assert finished_offsets(ErrorCode.POLICY_VIOLATION) == [4, 7]
-    assert "archives them without a dead letter" in caplog.text
+def test_a_failure_that_needs_a_repair_is_retried_and_shown():
+    finished, (problem,) = write(ErrorCode.POLICY_VIOLATION)
+    assert not finished
+    assert "'dlq.orders'" in problem
 
 
 @pytest.mark.parametrize("code", [ErrorCode.INVALID_RECORD, ErrorCode.MESSAGE_TOO_LARGE])
-@pytest.mark.parametrize("refused", [4, 7])
-def test_a_refused_dead_letter_drops_no_other(code, refused, caplog):
-    assert finished_offsets(code, refused) == [4]
-    assert ("archives offset 4 without" in caplog.text) == (refused == 4)
+def test_a_refused_dead_letter_waits_and_those_before_it_are_written(code):
+    assert write(code, refused=7) == ([4], [])
+    finished, (problem,) = write(code, refused=4)
+    assert not finished
+    assert "refuses the dead letter of offset 4" in problem

@@ -58,7 +58,7 @@ class Cluster:
                 command = registration(broker, self.world.index % 256, directory=self.disks[name])
                 if is_clean:
                     command = replace(command, previous_broker_epoch=self.world.epoch(broker))
-                self.world.do(replace(command, setup=setup_of(self.files[name])))
+                self.world.do(replace(command, setup=setup_of(self.files[name], has_controller=False)))
                 self.world.unfence(broker)
 
     def elect(self, *, by_operator):

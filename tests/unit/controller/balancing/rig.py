@@ -4,6 +4,7 @@ from cluster.metadata.image import MetadataImage
 from controller.balancing.leader_balancer import Rebalancer, RebalanceSettings
 from controller.machine import ControllerMachine
 from controller.proposals import Proposer, StampDefaults
+from controller.replica_defaults import ReplicaDefaults
 from tests.fakes.clocks import LoopClock
 from tests.sim.simulator.host import SimRng
 from tests.unit.controller.fakes import Group
@@ -48,6 +49,7 @@ def _rig(settings: RebalanceSettings) -> tuple[ControllerMachine, Rebalancer]:
     group = Group()
     quorum = group.join(1, machine)
     group.elect(1)
-    proposer = Proposer(quorum, LoopClock(), SimRng(0), StampDefaults(), lambda: machine.rules_in_force)
+    replica_defaults = ReplicaDefaults(replication_factor=1, min_isr=1, has_broker=False)
+    proposer = Proposer(quorum, LoopClock(), SimRng(0), StampDefaults(), replica_defaults, machine)
     observer.rebalancer = Rebalancer(LoopClock(), proposer, settings)
     return machine, observer.rebalancer

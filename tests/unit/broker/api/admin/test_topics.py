@@ -1,5 +1,6 @@
 """CreateTopics, DeleteTopics, CreatePartitions, DeleteRecords."""
 
+import asyncio
 from pathlib import Path
 from typing import Any
 
@@ -317,11 +318,14 @@ async def test_adding_partitions_without_controller_is_a_timeout(tmp_path: Path)
 # DeleteRecords.
 
 
-def deleting(broker: Broker, offset: int, topic: str = "t") -> tuple[int, int]:
-    """Send DeleteRecords and return (error code, low watermark)."""
+def deletion(offset: int, topic: str = "t") -> DeleteRecordsRequest:
     item = DeleteRecordsPartition(partition_index=0, offset=offset)
-    request = DeleteRecordsRequest(topics=[DeleteRecordsTopic(name=topic, partitions=[item])], timeout_ms=1000)
-    (response,) = broker.ask(request, 2).topics[0].partitions
+    return DeleteRecordsRequest(topics=[DeleteRecordsTopic(name=topic, partitions=[item])], timeout_ms=1000)
+
+
+def deleting(broker: Broker, offset: int, topic: str = "t") -> tuple[int, int]:
+    """Send a DeleteRecords that is refused, and return (error code, low watermark)."""
+    (response,) = broker.ask(deletion(offset, topic), 2).topics[0].partitions
     return response.error_code, response.low_watermark
 
 
@@ -334,12 +338,21 @@ def with_records(directory: Path, topic: str = "t", config: LogConfig | None = N
     return broker
 
 
-def test_records_are_deleted_up_to_an_offset(tmp_path: Path) -> None:
+@on_loop
+async def test_records_are_deleted_up_to_an_offset_once_the_followers_have_it(tmp_path: Path) -> None:
     """KIP-107: -1 means the high watermark."""
     broker = with_records(tmp_path)
-    assert deleting(broker, 2) == (0, 2)
-    assert deleting(broker, 1) == (0, 2)
-    assert deleting(broker, -1) == (0, 3)
+    role = broker.replicas.partition("t", 0).leading().role
+    for offset, low_watermark in ((2, 2), (1, 2), (-1, 3)):
+        pending = asyncio.ensure_future(broker.await_answer(deletion(offset), 2))
+        for follower in role.followers:
+            for _ in range(5):
+                await asyncio.sleep(0)
+            assert not pending.done()
+            role.on_followed(follower, lambda: 1)
+            role.on_echo(follower, 1)
+        (response,) = (await pending).topics[0].partitions
+        assert (response.error_code, response.low_watermark) == (0, low_watermark)
     assert broker.replicas.partition("t", 0).log.log_start_offset == 3
 
 

@@ -58,7 +58,12 @@ class Queue:
         #: How many more reads of the log succeed.
         self.reads_left = math.inf
         self.coordinator = StoredAtOnce()
-        defaults = DeliveryDefaults(BrokerProperties.of({"group.share.partition.max.record.locks": str(LOCKS_MAX)}))
+        # With read_uncommitted, one scan is one read of the log.
+        settings = {
+            "group.share.partition.max.record.locks": str(LOCKS_MAX),
+            "blumfeld.share.kafka.defaults.enable": "true",
+        }
+        defaults = DeliveryDefaults(BrokerProperties.of(settings))
         services = ShareServices(
             self.coordinator, None, defaults, self._read_log, controller, self._clock, rig.LoopSpawner()
         )

@@ -1,0 +1,79 @@
+"""A share group without any setting drops no job."""
+
+import asyncio
+
+import pytest
+
+from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceType
+from client.admin.health import check_health
+from client.consumer.consumer import Consumer
+from client.producer.producer import Producer
+from client.share.consumer import ShareConsumer
+from tests.sim.simulator.story_cluster import StoryCluster
+
+PROPERTIES = {"offsets.topic.num.partitions": "1", "share.coordinator.state.topic.num.partitions": "1"}
+SECURED = {
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "allow.everyone.if.no.acl.found": "true",
+}
+TOPIC_KEY = "errors.deadletterqueue.topic.name"
+
+
+async def fill(lab):
+    await lab.admin.create_topic(NewTopic(name="jobs", partitions=1))
+    async with lab.client(Producer) as producer:
+        await (await producer.send("jobs", b"secret"))
+
+
+async def fail_every_attempt(lab, group):
+    """Return the times of the attempts."""
+    times_ms = []
+    async with lab.client(ShareConsumer, group_id=group) as worker:
+        worker.subscribe("jobs")
+        while len(times_ms) < 5:
+            (job,) = await worker.poll(30_000)
+            times_ms.append(lab.clock.now_ms())
+            job.release("cannot parse secret")
+            await worker.commit()
+    await asyncio.sleep(3)
+    return times_ms
+
+
+async def start_offset(lab, group):
+    return (await lab.admin.list_share_group_offsets(group))[0].start_offset
+
+
+@pytest.mark.parametrize(("properties", "has_reason"), [({}, True), (SECURED, False)])
+def test_a_job_from_before_the_group_is_retried_for_seconds_and_then_becomes_a_reference(properties, has_reason):
+    async def story(lab):
+        await fill(lab)
+        times_ms = await fail_every_attempt(lab, "night shift")
+        assert times_ms[-1] - times_ms[0] >= 7500
+        async with lab.client(Consumer, group_id="reader", auto_offset_reset="earliest") as reader:
+            reader.subscribe("dlq.night-shift")
+            (letter,) = await reader.poll(30_000)
+        headers = dict(letter.headers)
+        assert (letter.value, headers["__dlq.errors.offset"]) == (None, b"0")
+        assert ("__dlq.errors.exception" in headers) == has_reason
+
+    StoryCluster(PROPERTIES | properties).run(story)
+
+
+@pytest.mark.parametrize("fix", ["opt in", "drop"])
+def test_a_job_waits_for_its_dead_letter_topic_and_the_status_says_why(fix):
+    async def story(lab):
+        await fill(lab)
+        await lab.admin.create_topic(NewTopic(name="dlq.g"))
+        await fail_every_attempt(lab, "g")
+        assert await start_offset(lab, "g") == 0
+        (problem,) = (await check_health(lab.admin, 5000)).problems()
+        assert "errors.deadletterqueue.group.enable=true" in problem
+        if fix == "drop":
+            await lab.admin.alter_configs(ConfigResource(ResourceType.GROUP, "g"), [ConfigChange(TOPIC_KEY, "")])
+        else:
+            change = ConfigChange("errors.deadletterqueue.group.enable", "true")
+            await lab.admin.alter_configs(ConfigResource(ResourceType.TOPIC, "dlq.g"), [change])
+        await asyncio.sleep(3)
+        assert (await start_offset(lab, "g"), (await check_health(lab.admin, 5000)).problems()) == (1, [])
+
+    StoryCluster(PROPERTIES).run(story)

@@ -1,0 +1,53 @@
+"""The controller raises min.insync.replicas with ordinary commands, unless the user has set that key."""
+
+from dataclasses import replace
+
+import pytest
+
+from cluster.metadata.commands import CreateTopics, NewTopic
+from cluster.metadata.image import MetadataImage
+from cluster.metadata.records import ResourceType
+from controller.replica_defaults import BROKERS_WAIT_MS, LONE_CONTROLLER_WAIT_MS, ReplicaDefaults
+from tests.unit.broker.api.rig import cluster_image, partition_image
+
+MIN_ISR = "min.insync.replicas"
+DEFAULT_TOPIC = CreateTopics(topics=(NewTopic(name="t", partitions=-1, replication_factor=-1),))
+
+
+def defaults(has_broker=False, min_isr=None):
+    return ReplicaDefaults(replication_factor=None, min_isr=min_isr, has_broker=has_broker)
+
+
+def image_with(topics, **values):
+    image = cluster_image({name: [partition_image(replicas=each, isr=each)] for name, each in topics.items()})
+    return replace(image, configs={(ResourceType.BROKER, ""): {MIN_ISR: "1", **values}})
+
+
+def changes(command):
+    return {each.resource_name: each.changes[0].value for each in command.resources}
+
+
+def test_existing_topics_with_two_replicas_keep_their_value():
+    image = image_with({"one": (1,), "two": (1, 2), "three": (1, 2, 3)})
+    assert changes(defaults().next_change(image, DEFAULT_TOPIC)) == {"two": "01", "": "2"}
+
+
+def test_a_value_that_follows_the_brokers_files_continues_to_follow_them():
+    image = image_with({}, **{"blumfeld.defaults.from.files": MIN_ISR})
+    assert changes(defaults().next_change(image, DEFAULT_TOPIC)) == {"": None}
+
+
+def test_the_value_of_the_controllers_file_stays():
+    assert defaults(min_isr=1).next_change(image_with({}), DEFAULT_TOPIC) is None
+
+
+@pytest.mark.parametrize(
+    ("has_broker", "controllers", "wait_ms"),
+    [(True, 1, 0), (True, 3, BROKERS_WAIT_MS), (False, 1, LONE_CONTROLLER_WAIT_MS), (False, 3, BROKERS_WAIT_MS)],
+)
+def test_a_topic_waits_only_while_more_brokers_may_be_starting(has_broker, controllers, wait_ms):
+    rules, image = defaults(has_broker), MetadataImage(brokers={1: image_with({}).brokers[1]})
+    assert not rules.must_wait(image, DEFAULT_TOPIC, controllers, 0)
+    rules.on_starting(0)
+    assert rules.must_wait(image, DEFAULT_TOPIC, controllers, wait_ms - 1) == bool(wait_ms)
+    assert not rules.must_wait(image, DEFAULT_TOPIC, controllers, wait_ms)
