@@ -19,9 +19,9 @@ markdown_extensions: [pymdownx.highlight, pymdownx.superfences, toc: { permalink
 hooks: [docs/site_files.py]
 not_in_nav: |
   /docs/README.md
-  /docs/upgrading-before-0-10.md
   /bench/README.md
   /proto/README.md
+  /tests/README.md
   /docs/adr/*
 validation: { omitted_files: warn, unrecognized_links: warn, anchors: warn }
 nav:

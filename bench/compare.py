@@ -1,11 +1,11 @@
 """Compares Blumfeld with Apache Kafka: the same clients on the same machine, on each cluster in turn.
 
-    make bench                                    everything, the published workloads first
-    make bench PICK=main,whole                    only those
-    make bench PICK=app-2,latency ROUNDS=1        the workloads with these name prefixes, one round of each
-    make bench OLD=a23feafb                       also that commit, to find regressions
-    make bench ADD=1                              go on after an interrupted run
-    make bench PAGE=1                             write the latest results into docs/performance.md and README.md
+    make -C bench                                 everything, the published workloads first
+    make -C bench PICK=main,whole                 only those
+    make -C bench PICK=app-2,latency ROUNDS=1     the workloads with these name prefixes, one round of each
+    make -C bench OLD=a23feafb                    also that commit, to find regressions
+    make -C bench ADD=1                           go on after an interrupted run
+    make -C bench PAGE=1                          write the latest results into docs/performance.md and README.md
 
 Results are saved after each workload. Each figure is the median of the rounds, followed by the minimum and the maximum.
 Ratios are Blumfeld / Apache Kafka. README.md in this directory has the method and the other options.
@@ -255,7 +255,7 @@ def load_saved() -> Results:
     try:
         return results.load(RESULTS)
     except (OSError, ValueError) as error:
-        sys.exit(f"no earlier results: {error}; `make bench` makes them")
+        sys.exit(f"no earlier results: {error}; `make -C bench` makes them")
 
 
 def first_results(options: argparse.Namespace) -> Results:

@@ -1,7 +1,7 @@
 """Counts what all three nodes do for one record or operation, in Blumfeld and in the floor (floor.py).
 
-    make bench-counts
-    make bench-counts PICK=whole-j      the workloads with these name prefixes
+    make -C bench counts
+    make -C bench counts PICK=whole-j      the workloads with these name prefixes
 
 Needs perf and root. Counts drift less than times do, so use them to judge a change to the path of a request.
 """

@@ -1,4 +1,4 @@
-"""The tests that `make bench-suites` measures. Each has a new topic, ten records and a new group of confluent-kafka."""
+"""The tests that `suites.py` measures. Each has a new topic, ten records and a new group of confluent-kafka."""
 
 import pytest
 from confluent_kafka import Consumer, Producer, ShareConsumer

@@ -9,7 +9,7 @@ import plots
 from plan import RANGE_ROUNDS, Published, Table
 from results import IN_MEMORY, Results, Row, all_rows, rounded
 
-BEGIN = "<!-- `make bench PAGE=1 PICK={}` writes from here -->"
+BEGIN = "<!-- `make -C bench PAGE=1 PICK={}` writes from here -->"
 END = "<!-- to here -->"
 
 
@@ -17,7 +17,7 @@ def update(results: Results, table: Table, root: Path) -> list[Path]:
     """Raises ValueError, and changes nothing, if a figure or a page's marks are missing."""
     measured = {(row.workload, row.figure): row for row in all_rows(results)}
     if missing := {each.workload for each in table.rows if not _is_whole(each, measured)}:
-        raise ValueError(f"results are missing; repeat make bench with ADD=1 PICK={','.join(sorted(missing))}")
+        raise ValueError(f"results are missing; repeat make -C bench with ADD=1 PICK={','.join(sorted(missing))}")
     rows = {each: measured[each.workload, each.figure] for each in table.rows}
     summary = {each: replace(row, earlier=()) for each, row in rows.items() if each.in_readme or row.is_worse}
     bars = {each.label: row for each, row in rows.items() if row.is_warmed_up}

@@ -1,4 +1,4 @@
-"""The workloads of `make bench`: the order in which they run, and the figures that are published."""
+"""The workloads of `make -C bench`: the order in which they run, and the figures that are published."""
 
 from typing import NamedTuple
 

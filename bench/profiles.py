@@ -1,7 +1,7 @@
 """CPU profiles of the ordinary workloads; see bench/README.md.
 
-make profile                  all of them, about three minutes
-make profile PICK=app-50      those with this name prefix
+make -C bench profile                  all of them, about three minutes
+make -C bench profile PICK=app-50      those with this name prefix
 """
 
 import shutil

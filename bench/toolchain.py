@@ -1,4 +1,4 @@
-"""Fetches or builds the tools for `make bench` into .tools/, once: the clients in Go and in pace.c, the in-memory
+"""Fetches or builds the tools for `make -C bench` into .tools/, once: the clients in Go and in pace.c, the in-memory
 broker, librdkafka's `rdkafka_performance`, and Apache Kafka's jars.
 
 Everything comes from package registries. Missing system packages are reported, not installed.
@@ -16,7 +16,7 @@ from pathlib import Path
 ROOT = Path(__file__).parent.parent
 TOOLS = ROOT / ".tools"
 KAFKA_VERSION = "4.4.0"
-#: Shared with `make interop`, which fetches the same jars into the same folders.
+#: Shared with `make job NAME=release-interop`, which fetches the same jars into the same folders.
 KAFKA = TOOLS / f"kafka-{KAFKA_VERSION}"
 #: Has LocalTieredStorage, which works only with the jars of its own release.
 KAFKA_STORE = TOOLS / f"kafka-storage-{KAFKA_VERSION}-test-fixtures.jar"
@@ -24,7 +24,7 @@ KAFKA_STORE = TOOLS / f"kafka-storage-{KAFKA_VERSION}-test-fixtures.jar"
 MIRROR_MAKER = TOOLS / "kafka-4.3.1"
 _JARS = ROOT / "tests" / "interop" / "java" / "pom.xml"
 _JAVA_OLDEST = 17
-#: Its go.mod names the version of franz-go, for `make interop` too.
+#: Its go.mod names the version of franz-go, for `make job NAME=release-interop` too.
 _GO_MODULE = ROOT / "tests" / "interop" / "go"
 #: The npm package that contains librdkafka's full source. Only its headers and examples are used; the library is the
 #: one bundled with confluent-kafka, which supports every codec.

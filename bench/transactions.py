@@ -3,8 +3,8 @@
     python bench/transactions.py                                   start three nodes, measure, stop them
     python bench/transactions.py --bootstrap 127.0.0.1:9092,...    measure a running cluster
 
-`make bench PICK=transactions` compares the same with Apache Kafka. The topic has three replicas. A transaction is timed
-from its begin to the response to its commit.
+`make -C bench PICK=transactions` compares the same with Apache Kafka. The topic has three replicas.
+A transaction is timed from its begin to the response to its commit.
 """
 
 import argparse

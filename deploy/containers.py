@@ -1,4 +1,4 @@
-"""Runs Docker's commands for the tests of `make compose`, and waits for containers."""
+"""Runs Docker's commands for the tests of `make job NAME=containers`, and waits for containers."""
 
 import json
 import subprocess

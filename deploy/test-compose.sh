@@ -2,7 +2,7 @@
 # Runs the README's Docker commands word for word, on free ports.
 # Runs three containers under load, kills and restarts one, and checks that no acknowledged record is lost. Then tests
 # the lives of compose files (LIVES=all for more than a sample), files that were written for other Kafka images, and the
-# Testcontainers modules that PICK selects (default all). BLUMFELD_TEST_LEVEL=gate ends after the first life.
+# Testcontainers modules that PYTEST_ADDOPTS selects. BLUMFELD_TEST_LEVEL=pre-merge ends after the first life.
 #
 # Uses this machine's Docker engine, or starts a private one. Uses the image python:3.11-slim, or builds a substitute
 # if no registry is reachable. PYTHON is an interpreter with confluent-kafka (default .venv/bin/python).
@@ -112,7 +112,7 @@ lives() {
 }
 lives one
 echo "$SECONDS s  one life has passed"
-if [ "${BLUMFELD_TEST_LEVEL:-}" = gate ]; then
+if [ "${BLUMFELD_TEST_LEVEL:-}" = pre-merge ]; then
   exit
 fi
 
@@ -128,4 +128,4 @@ echo "$SECONDS s  the lives that begin with the last release have passed"
 }
 echo "$SECONDS s  the compose files for other images have passed"
 
-"$PYTHON" -m pytest tests/containers -k "${PICK:-}"
+"$PYTHON" -m pytest tests/containers

@@ -12,7 +12,11 @@ _LINK = re.compile(r"\]\(([^):#]+)[^)]*\)")
 
 def on_files(files: Files, config: MkDocsConfig) -> Files:
     """Replace the files of docs/ by all pages and the files that they link to. The theme's files stay."""
-    pages = {*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), ROOT / "examples/README.md", ROOT / "proto/README.md"}
+    pages = {
+        *ROOT.glob("*.md"),
+        *ROOT.glob("docs/**/*.md"),
+        *(ROOT / name / "README.md" for name in ("examples", "proto", "tests")),
+    }
     linked = {(page.parent / target).resolve() for page in pages for target in _LINK.findall(page.read_text())}
     paths = sorted(
         path.relative_to(ROOT).as_posix() for path in {*pages, *linked, ROOT / "docs/site.css"} if path.is_file()

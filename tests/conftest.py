@@ -1,7 +1,7 @@
-"""Settings for all tests, and the selection of the tests of a piece of `levels.py`.
+"""Settings for all tests, and the selection of the tests of a job of `levels.py`.
 
-Hypothesis has no deadlines and generates the same examples in every run; `make fuzz` generates new ones. The gate draws
-fewer examples, and fewer values of a parameter named `seed`. It leaves out no value of any other parameter.
+Hypothesis has no deadlines and generates the same examples in every run; `make fuzz` generates new ones. Pre-merge CI
+draws fewer examples, and fewer values of a parameter named `seed`. It leaves out no value of any other parameter.
 """
 
 import faulthandler
@@ -16,13 +16,13 @@ from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
 from tests.invariants import fail_on_violations
-from tests.levels import GATE, LEVEL_VARIABLE, PIECES, QUICK, piece_of
+from tests.levels import JOBS, LEVEL_VARIABLE, PRE_MERGE, QUICK, job_of
 
-IS_GATE = os.environ.get(LEVEL_VARIABLE) == GATE
+IS_PRE_MERGE = os.environ.get(LEVEL_VARIABLE) == PRE_MERGE
 
 settings.register_profile("fuzz", deadline=None, suppress_health_check=[HealthCheck.too_slow], print_blob=True)
 settings.register_profile(
-    "blumfeld", settings.get_profile("fuzz"), derandomize=True, max_examples=30 if IS_GATE else 100
+    "blumfeld", settings.get_profile("fuzz"), derandomize=True, max_examples=30 if IS_PRE_MERGE else 100
 )
 settings.load_profile("blumfeld")
 fail_on_violations()
@@ -35,19 +35,11 @@ def _without_the_users_cluster(tmp_path_factory):
 
 
 def pytest_addoption(parser):
-    parser.addoption("--piece", choices=[piece.name for piece in PIECES], help="run only the tests of this piece")
+    parser.addoption("--job", choices=[job.name for job in JOBS], help="run only the tests of this job")
 
 
-def _running_piece(config):
-    return next((piece for piece in PIECES if piece.name == config.getoption("piece", None)), None)
-
-
-def pytest_ignore_collect(collection_path, config):
-    """Spare a piece the import of a directory whose tests an earlier piece with the same marks takes."""
-    if (own := _running_piece(config)) is None:
-        return None
-    earlier = [piece for piece in PIECES[: PIECES.index(own)] if (piece.mark, piece.without) == (own.mark, own.without)]
-    return any(config.rootpath / path == collection_path for piece in earlier for path in piece.tests) or None
+def _running_job(config):
+    return next((job for job in JOBS if job.name == config.getoption("job", None)), None)
 
 
 def pytest_sessionstart():
@@ -72,13 +64,15 @@ def pytest_collection():
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config, items):
-    pieces = {item: piece_of(item.nodeid, {mark.name for mark in item.iter_markers()}) for item in items}
-    for item, piece in pieces.items():
-        if piece is None:
-            raise pytest.UsageError(f"{item.nodeid} belongs to no level -> add it to a piece in tests/levels.py")
-    left_out = {item for item in items if config.getoption("piece", None) not in (None, pieces[item].name)}
-    if IS_GATE:
-        left_out.update(_with_later_seeds(item for item in items if pieces[item].level != QUICK))
+    jobs = {item: job_of(item.nodeid, {mark.name for mark in item.iter_markers()}) for item in items}
+    for item, job in jobs.items():
+        if job is None:
+            raise pytest.UsageError(
+                f"{item.nodeid} belongs to no job -> change its marker, or add a job to tests/levels.py"
+            )
+    left_out = {item for item in items if config.getoption("job", None) not in (None, jobs[item].name)}
+    if IS_PRE_MERGE:
+        left_out.update(_with_later_seeds(item for item in items if jobs[item].level != QUICK))
     config.hook.pytest_deselected(items=list(left_out))
     items[:] = [item for item in items if item not in left_out]
 
@@ -97,10 +91,10 @@ def _with_later_seeds(items):
 @pytest.hookimpl(wrapper=True, tryfirst=True)
 def pytest_runtest_makereport(item):
     report = yield
-    piece = _running_piece(item.config)
+    job = _running_job(item.config)
     is_skipped = report.skipped and not hasattr(report, "wasxfail")
-    if is_skipped and piece is not None and not piece.may_skip and os.environ.get("CI") == "true":
-        report.outcome, report.longrepr = "failed", f"no test of {piece.name} may be skipped: {report.longrepr[2]}"
+    if is_skipped and job is not None and not job.may_skip and os.environ.get("CI") == "true":
+        report.outcome, report.longrepr = "failed", f"no test of {job.name} may be skipped: {report.longrepr[2]}"
     return report
 
 

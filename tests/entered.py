@@ -1,4 +1,4 @@
-"""`make entered`: run the generated tests, and print the share of each package's functions that they enter.
+"""`python -m tests.entered` runs the generated tests, and prints the share of each package's functions that they enter.
 
 A test counts as generated if Hypothesis or a seed draws its input, or if `LISTING` names its file. Only calls in the
 test's own process count.
@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.levels import ALL, piece_of
+from tests.levels import ALL, level_of
 
 ROOT = Path(__file__).resolve().parents[1]
 PACKAGES = ("controller", "broker", "cluster", "client", "tools", "node", "testkit", "cli")
@@ -45,7 +45,11 @@ class Calls:
 
     @pytest.hookimpl(trylast=True)
     def pytest_collection_modifyitems(self, items):
-        items[:] = [item for item in items if is_generated(item) and piece_of(item.nodeid).level != ALL]
+        items[:] = [
+            item
+            for item in items
+            if is_generated(item) and level_of(item.nodeid, [each.name for each in item.iter_markers()]) != ALL
+        ]
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_call(self):

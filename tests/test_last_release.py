@@ -8,6 +8,9 @@ import pytest
 
 from tests.releases import LAST_RELEASE, ROOT, unpack
 
+pytestmark = pytest.mark.release
+
+
 #: The release's test files that run its manual and its examples, or that check commands, routes and the client.
 FILES = """
     e2e/test_lost_records e2e/test_operations_page e2e/test_share_groups e2e/test_clusters_for_tests e2e/test_replay

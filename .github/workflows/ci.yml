@@ -17,12 +17,12 @@ concurrency:
 
 env:
   # The level of tests/levels.py.
-  LEVEL: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 'gate' || 'all' }}
+  LEVEL: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 'pre-merge' || 'all' }}
 
 jobs:
   test:
     runs-on: ${{ matrix.system }}
-    # `make test-long` runs six pieces in a row.
+    # The nightly run has five more jobs in a row.
     timeout-minutes: 200
     strategy:
       fail-fast: false
@@ -42,27 +42,27 @@ jobs:
           python-version: ${{ matrix.python }}
       - run: make test
       - if: env.LEVEL == 'all'
-        # Without root, some tests are skipped. The jobs of the pieces run those.
-        run: CI= make test-long
+        # Without root, some tests are skipped. The job `job` runs those.
+        run: CI= make job LEVEL=all NAME='untimed-units long-units e2e release-e2e release-tools'
 
   list:
     runs-on: ubuntu-24.04
     outputs:
-      pieces: ${{ steps.list.outputs.pieces }}
+      jobs: ${{ steps.list.outputs.jobs }}
     steps:
       - uses: actions/checkout@v4
       - id: list
-        run: echo "pieces=$(python3 -m tests.run_levels --json gate "$LEVEL")" >>"$GITHUB_OUTPUT"
+        run: echo "jobs=$(python3 -m tests.run_jobs --json pre-merge "$LEVEL")" >>"$GITHUB_OUTPUT"
 
-  piece:
-    name: ${{ matrix.piece.name }}
+  job:
+    name: ${{ matrix.job.name }}
     needs: list
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 120
     strategy:
       fail-fast: false
       matrix:
-        piece: ${{ fromJSON(needs.list.outputs.pieces) }}
+        job: ${{ fromJSON(needs.list.outputs.jobs) }}
     steps:
       - uses: actions/checkout@v4
         with:
@@ -71,13 +71,13 @@ jobs:
         with:
           python-version: "3.11"
       - uses: mamba-org/setup-micromamba@v2
-      - run: sudo apt-get update -qq && sudo apt-get install -y -qq --no-install-recommends ${{ join(matrix.piece.packages, ' ') }}
+      - run: sudo apt-get update -qq && sudo apt-get install -y -qq --no-install-recommends ${{ join(matrix.job.packages, ' ') }}
       # sudo drops the environment, so the command names each variable that it needs.
       - run: >-
-          ${{ matrix.piece.needs_root && 'sudo' || '' }} env "PATH=$PATH" "LD_LIBRARY_PATH=$LD_LIBRARY_PATH" CHROMIUM=google-chrome
-          make test-all "LEVEL=$LEVEL" PICK=${{ matrix.piece.name }}
+          ${{ matrix.job.needs_root && 'sudo' || '' }} env "PATH=$PATH" "LD_LIBRARY_PATH=$LD_LIBRARY_PATH" CHROMIUM=google-chrome
+          CI=true make job "LEVEL=$LEVEL" NAME=${{ matrix.job.name }}
 
-  # A slow leak shows only in a run that is longer than a piece may be.
+  # A slow leak shows only in a run that is longer than the job `soak`.
   long-soak:
     if: github.event_name == 'schedule'
     runs-on: ubuntu-24.04

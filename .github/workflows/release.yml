@@ -27,7 +27,7 @@ jobs:
       - uses: actions/setup-python@v5
         with:
           python-version: "3.11"
-      - run: make release PICK='${{ matrix.parts }}'
+      - run: make release OPTIONS='${{ matrix.parts }}'
       - uses: actions/upload-artifact@v4
         with:
           name: blumfeld-${{ runner.os }}-${{ runner.arch }}

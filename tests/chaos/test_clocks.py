@@ -3,8 +3,13 @@
 import time
 from pathlib import Path
 
+import pytest
+
 from tests.chaos.experiment import TOPIC, experiment
 from tests.chaos.lab import NODES, Lab
+
+pytestmark = pytest.mark.release
+
 
 HOUR_MS = 3_600_000
 #: Otherwise a leader whose clock is behind would reject the clients' timestamps as being in the future.

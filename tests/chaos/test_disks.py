@@ -14,6 +14,9 @@ from tests.chaos.experiment import TOPIC, experiment
 from tests.chaos.lab import NODES, Lab
 from tests.e2e.harness import blumfeld, wait_for
 
+pytestmark = pytest.mark.release
+
+
 JOURNAL = "/__cluster_metadata/"
 #: Records are acknowledged only after they are flushed.
 GROUP_COMMIT = {"flush.messages": "1"}

@@ -9,6 +9,9 @@ from tests.chaos.site import DEFAULTS, WRONG_CLOCKS, Site
 from tests.e2e.harness import logged_warnings
 from tests.guarantees import rows
 
+pytestmark = pytest.mark.release
+
+
 SMOKE = (rows.all_nodes_lose_power_with_flushing, rows.two_nodes_lose_power)
 
 

@@ -10,6 +10,9 @@ from tests.chaos.lab import CLIENT_PORT, CONTROLLER_PORT, NODE_PORT, NODES, Lab
 from tests.chaos.network import CLIENTS, Cut
 from tests.e2e.harness import wait_for
 
+pytestmark = pytest.mark.release
+
+
 #: Several times as long as a broker's lease, and longer than replica.lag.time.max.ms.
 LONG_S = 8.0
 

@@ -11,6 +11,9 @@ import pytest
 from tests.chaos.experiment import TOPIC, experiment
 from tests.chaos.lab import NODES, Lab
 
+pytestmark = pytest.mark.release
+
+
 #: Records are acknowledged only after they are flushed.
 GROUP_COMMIT = {"flush.messages": "1"}
 

@@ -10,6 +10,8 @@ from tests.chaos.experiment import TOPIC, experiment
 from tests.chaos.lab import NODES, Lab
 from tests.e2e.harness import blumfeld, wait_for
 
+pytestmark = pytest.mark.release
+
 
 @pytest.mark.smoke
 def test_a_killed_leader_is_replaced_and_nothing_is_lost(tmp_path: Path) -> None:

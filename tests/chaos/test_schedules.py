@@ -9,6 +9,9 @@ from tests.chaos.lab import Lab
 from tests.chaos.schedules import generate_faults, run_schedule
 from tests.sim.injection.schedule import parse_schedule
 
+pytestmark = pytest.mark.release
+
+
 DURATION_S = 30.0
 #: Flush before acknowledging, so that no fault may lose an acknowledged record.
 FLUSH_BEFORE_ACK = {"flush.messages": "1"}

@@ -1,4 +1,4 @@
-"""The compiled modules behave like their sources. `make test-compiled` builds them and runs this."""
+"""The compiled modules behave like their sources. `make job NAME=compiled` builds them and runs this."""
 
 import os
 import shutil

@@ -16,7 +16,7 @@ def lab(tmp_path_factory):
 def browser():
     chromium = shutil.which(os.environ.get("CHROMIUM", "chromium"))
     assert chromium, "install Chromium, or set CHROMIUM to its path"
-    with pytest.importorskip("playwright.sync_api", reason="run: make console").sync_playwright() as driver:
+    with pytest.importorskip("playwright.sync_api", reason="run: make job NAME=console").sync_playwright() as driver:
         yield driver.chromium.launch(executable_path=chromium, args=["--disable-gpu", "--disable-quic"])
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-expect = pytest.importorskip("playwright.sync_api", reason="run: make console").expect
+expect = pytest.importorskip("playwright.sync_api", reason="run: make job NAME=console").expect
 expect.set_options(timeout=30_000)
 
 

@@ -1,4 +1,4 @@
-"""The manual's site in a real browser. `make console` builds the site first."""
+"""The manual's site in a real browser. `make job NAME=console` builds the site first."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""The Kafka modules of Testcontainers start the image. `make compose` builds the image, and runs these tests."""
+"""The Kafka modules of Testcontainers start the image. `make job NAME=containers` builds it, and runs these tests."""
 
 import os
 import subprocess

@@ -1,1 +1,1 @@
-"""Tests of the Helm chart. They need Helm, which `make chart` and `make helm` install."""
+"""Tests of the Helm chart. They need Helm, which `make job NAME=chart` and `make job NAME=kubernetes` install."""

@@ -12,7 +12,7 @@ from tests.helm.release import Release
 
 @pytest.fixture(scope="session")
 def node(tmp_path_factory):
-    if reason := os.environ.get(namespaces.VARIABLE, "run it with: make helm"):
+    if reason := os.environ.get(namespaces.VARIABLE, "run it with: make job NAME=kubernetes"):
         pytest.skip(reason)
     images = os.environ["HELM_TEST_IMAGES"]
     if (refusal := Path(f"{images}.refused")).exists():

@@ -36,7 +36,7 @@ def check_isolated():
     # Loaded tunnel modules put a fallback device into every new namespace.
     interfaces = [name for _, name in socket.if_nameindex() if not name.endswith(("tnl0", "tunl0", "sit0", "gre0"))]
     problem = isolation_problem(Path("/proc/self/uid_map").read_text(), interfaces)
-    assert problem is None, f"{problem} -> run: make helm"
+    assert problem is None, f"{problem} -> run: make job NAME=kubernetes"
 
 
 def _exec_pytest(directory, arguments, skip_reason):

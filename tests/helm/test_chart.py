@@ -22,7 +22,7 @@ from cluster.config.properties import BrokerProperties
 from tests.helm.containers import environment, expand, pod_fields
 from tests.releases import LAST_RELEASE
 
-pytestmark = pytest.mark.skipif(not shutil.which("helm"), reason="run it with: make chart")
+pytestmark = pytest.mark.skipif(not shutil.which("helm"), reason="run it with: make job NAME=chart")
 
 DEPLOY = Path(__file__).parents[2] / "deploy"
 CHART = DEPLOY / "chart"

@@ -1,4 +1,4 @@
-"""The chart and the image on a real kubelet. `make helm` runs this in its own namespaces."""
+"""The chart and the image on a real kubelet. `make job NAME=kubernetes` runs this in its own namespaces."""
 
 import re
 import ssl

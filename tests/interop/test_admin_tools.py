@@ -15,6 +15,9 @@ from tests.interop.interface import TIMEOUT_S
 from tests.interop.programs import ProgramFailed, run_main
 from tests.interop.runs import Target, need
 
+pytestmark = pytest.mark.release
+
+
 CONFIGS = "kafka.admin.ConfigCommand"
 TOPICS = "org.apache.kafka.tools.TopicCommand"
 OFFSETS = "org.apache.kafka.tools.GetOffsetShell"

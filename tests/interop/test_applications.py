@@ -11,7 +11,9 @@ from tests.interop.jvm import TOOLS
 from tests.interop.programs import missing_folder
 from tests.interop.runs import need
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.release
+
+
 APPLICATIONS = TOOLS / "applications"
 COMMANDS = {"arroyo": (sys.executable, "arroyo_copier.py"), "nestjs": ("node", "nest_copier.js")}
 

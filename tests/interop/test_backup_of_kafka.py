@@ -2,6 +2,7 @@
 
 import os
 
+import pytest
 from confluent_kafka import Producer
 
 from blumfeld.sync import Admin
@@ -11,6 +12,9 @@ from cluster.ids import TopicPartition
 from tests.e2e.copies.backed_up_topics import bounds, read, write
 from tests.e2e.harness import blumfeld, running_cluster
 from tests.interop.apache_kafka import running_kafka
+
+pytestmark = pytest.mark.release
+
 
 TOPICS = {"codecs": 2, "large": 1, "transactions": 1}
 LARGE = TopicPartition("large", 0)

@@ -25,6 +25,9 @@ from tests.interop.programs import run_program
 from tests.interop.python_members import load_partitions
 from tests.interop.retries import SESSION_EXPIRY
 
+pytestmark = pytest.mark.release
+
+
 PARTITIONS = 6
 WAIT_S = 60.0
 

@@ -24,6 +24,9 @@ from tests.interop.jvm import KAFKA
 from tests.interop.programs import Java
 from tests.interop.runs import need
 
+pytestmark = pytest.mark.release
+
+
 LINES = 3000
 SETTINGS = {"min.insync.replicas": "2", "group.initial.rebalance.delay.ms": "100"}
 
@@ -123,7 +126,6 @@ def gather(lines: Iterator[str], found: list[str], count: int) -> None:
             found.append(line)
 
 
-@pytest.mark.long
 def test_a_file_is_copied_to_a_topic_exactly_once_and_back(cluster: Cluster, tmp_path: Path) -> None:
     source, target = tmp_path / "source.txt", tmp_path / "target.txt"
     wanted = [f"line {number}" for number in range(LINES)]
@@ -169,7 +171,6 @@ def test_a_file_is_copied_to_a_topic_exactly_once_and_back(cluster: Cluster, tmp
         assert cluster.partitions(topic), topic
 
 
-@pytest.mark.long
 def test_topics_are_mirrored_from_apache_kafka_and_back(cluster: Cluster, tmp_path: Path) -> None:
     with running_kafka(tmp_path) as servers:
         kafka = servers["PLAINTEXT"]

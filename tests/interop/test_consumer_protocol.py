@@ -25,7 +25,7 @@ from tests.interop.programs import run_main
 from tests.interop.retries import SESSION_EXPIRY
 from tests.interop.runs import need
 
-pytestmark = SESSION_EXPIRY
+pytestmark = [pytest.mark.release, SESSION_EXPIRY]
 
 #: Short timeouts, so that rebalances and session expiry are fast.
 SETTINGS = {
@@ -88,6 +88,7 @@ def test_a_restarted_static_member_gets_its_partitions_back(client: str, cluster
         assert group.redelivered_behind_a_commit() == []
 
 
+@pytest.mark.smoke
 @pytest.mark.parametrize("client", CLIENTS)
 def test_nothing_is_lost_when_the_coordinator_is_killed(client: str, cluster: Cluster, source: Numbers) -> None:
     with group_of(client, source) as group:

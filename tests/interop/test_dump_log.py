@@ -20,6 +20,9 @@ from tests.interop.clients import CLIENTS
 from tests.interop.programs import run_main
 from tests.interop.runs import Target, Written, need
 
+pytestmark = pytest.mark.release
+
+
 TOOL = "org.apache.kafka.tools.DumpLogSegments"
 NOW = 1_700_000_000_000
 PARTITION = TopicPartition("orders", 0)

@@ -16,7 +16,9 @@ from tests.interop.clients import CLIENTS
 from tests.interop.corpus import PARTITION_COUNT, Record
 from tests.interop.runs import need
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.release
+
+
 _IS_WHOLE = os.environ.get("BLUMFELD_TEST_LEVEL") == "all"
 
 

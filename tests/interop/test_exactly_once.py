@@ -31,7 +31,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         yield found
 
 
-@pytest.fixture(params=[pytest.param(name, marks=[pytest.mark.long] * (name != "java")) for name in COPIERS])
+@pytest.fixture(params=[pytest.param(name, marks=[pytest.mark.release] * (name != "java")) for name in COPIERS])
 def client(request: pytest.FixtureRequest) -> str:
     need(missing(request.param))
     return request.param
@@ -123,7 +123,7 @@ def test_each_record_is_copied_once_when_brokers_and_copiers_are_killed(
         assert later.found == wanted
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_a_fenced_copier_writes_nothing_more(client: str, cluster: Cluster, tmp_path: Path) -> None:
     source, target = f"{client}-zombie-source", f"{client}-zombie-target"
     make_topics(cluster, source, target)

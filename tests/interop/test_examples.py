@@ -14,6 +14,9 @@ from tests.interop.jvm import JAVA, TOOLS
 from tests.interop.programs import Java
 from tests.interop.runs import need
 
+pytestmark = pytest.mark.release
+
+
 EXAMPLES = Path(__file__).parents[2] / "examples"
 #: With the flags of install.sh, Go finds the libraries in its cache.
 GO_FLAGS = shlex.split((Path(__file__).parent / "go" / "flags").read_text())
@@ -39,7 +42,6 @@ def test_an_order_is_written_and_read(target, directory, installed, command, ord
         blumfeld("topic", "delete", "orders", "-b", target.bootstrap)
 
 
-@pytest.mark.long
 def test_connect_copies_a_file(target, tmp_path):
     need(Java().missing())
     shutil.copytree(EXAMPLES / "connect", tmp_path, dirs_exist_ok=True)

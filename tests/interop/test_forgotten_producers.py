@@ -73,7 +73,7 @@ def wait_for_expiry(admin, topic):
 
 
 @pytest.mark.parametrize(
-    "client", [pytest.param(each, marks=[pytest.mark.long] * (each in MORE_COMMANDS)) for each in PRODUCERS]
+    "client", [pytest.param(each, marks=[pytest.mark.release] * (each in MORE_COMMANDS)) for each in PRODUCERS]
 )
 def test_a_producer_goes_on_after_its_expiry_and_the_deletion_of_its_records(cluster, admin, client):
     def offsets():
@@ -92,7 +92,7 @@ def test_a_producer_goes_on_after_its_expiry_and_the_deletion_of_its_records(clu
         assert offsets() == [[2]] * 2
 
 
-@pytest.mark.long
+@pytest.mark.release
 @pytest.mark.parametrize("client", PRODUCERS)
 def test_bursts_after_idle_periods_are_stored_once(cluster, admin, client):
     topic, bursts, size = f"bursts-{client}", 5, 200

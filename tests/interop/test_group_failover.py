@@ -13,7 +13,7 @@ from tests.interop.numbers import PARTITIONS, Numbers
 from tests.interop.retries import SESSION_EXPIRY
 from tests.interop.runs import need
 
-pytestmark = SESSION_EXPIRY
+pytestmark = [pytest.mark.release, SESSION_EXPIRY]
 
 SETTINGS = {"min.insync.replicas": "2", "group.initial.rebalance.delay.ms": "100"}
 _names = itertools.count()

@@ -17,7 +17,7 @@ from tests.interop.programs import run_main
 from tests.interop.retries import SESSION_EXPIRY
 from tests.interop.runs import Target, need
 
-pytestmark = SESSION_EXPIRY
+pytestmark = [pytest.mark.release, SESSION_EXPIRY]
 
 _names = itertools.count()
 
@@ -44,6 +44,7 @@ def test_partitions_are_reassigned_when_members_join_leave_and_crash(group: Grou
     come_and_go(group, source)
 
 
+@pytest.mark.smoke
 def test_a_group_resumes_at_its_committed_offsets(group: Group, source: Numbers) -> None:
     numbers = source.write(40)
     first = group.start()

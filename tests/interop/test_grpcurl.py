@@ -16,10 +16,12 @@ from tests.interop.jvm import TOOLS
 from tests.interop.programs import missing_folder
 from tests.interop.runs import need
 
+pytestmark = pytest.mark.release
+
+
 ROOT = Path(__file__).parents[2]
 
 
-@pytest.mark.long
 def test_grpcurl_calls_a_controller_and_follows_a_partition(tmp_path, monkeypatch):
     need(missing_folder(TOOLS / "grpcurl") and "grpcurl is not installed: run tests/interop/install.sh --all")
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))

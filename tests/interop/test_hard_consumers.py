@@ -24,7 +24,7 @@ from tests.e2e.harness import Cluster, blumfeld, running_cluster, wait_for
 from tests.interop.retries import SESSION_EXPIRY
 from tests.interop.slow_network import slow_network
 
-pytestmark = SESSION_EXPIRY
+pytestmark = [pytest.mark.release, SESSION_EXPIRY]
 
 SETTINGS = {
     "min.insync.replicas": "2",

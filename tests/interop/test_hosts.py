@@ -37,7 +37,10 @@ PROGRAMS = {
     "eventlet": f"import eventlet; eventlet.monkey_patch(); {GREEN}",
 }
 
-pytestmark = pytest.mark.skipif(not HOSTS.exists(), reason="the hosts are not installed: run tests/interop/install.sh")
+pytestmark = [
+    pytest.mark.release,
+    pytest.mark.skipif(not HOSTS.exists(), reason="the hosts are not installed: run tests/interop/install.sh"),
+]
 
 
 class Trial:

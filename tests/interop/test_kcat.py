@@ -10,6 +10,8 @@ from tests.interop.clients import CLIENTS
 from tests.interop.programs import ProgramFailed, run_program
 from tests.interop.runs import Target, need
 
+pytestmark = pytest.mark.release
+
 
 @pytest.fixture
 def bootstrap(target: Target) -> str:

@@ -21,6 +21,9 @@ from tests.interop.apache_kafka import VERSION, running_kafka
 from tests.interop.secured import secured_blumfeld, secured_kafka
 from tests.unit.broker.api.guards.guarded import entry
 
+pytestmark = pytest.mark.release
+
+
 TOPICS = {"codecs": 3, "compacted": 1, "late": 1, "transactions": 1, "trimmed": 1}
 COMPACT_SOON = {"cleanup.policy": "compact", "segment.ms": "1", "min.cleanable.dirty.ratio": "0"}
 TRIMMED = TopicPartition("trimmed", 0)
@@ -125,7 +128,6 @@ def test_offsets_batches_and_groups_survive_kills_and_the_switch(tmp_path):
 
 
 @pytest.mark.skipif(VERSION.startswith("3."), reason="share groups need Kafka 4")
-@pytest.mark.long
 def test_a_share_group_gets_no_jobs_from_before_it_existed_and_configs_and_replays_stay(tmp_path):
     with (
         running_kafka(tmp_path, {"log.cleaner.min.compaction.lag.ms": "86400000"}) as places,
@@ -167,7 +169,6 @@ def login(cluster, user, mechanism):
     return settings
 
 
-@pytest.mark.long
 def test_each_side_has_its_own_authority_and_login_and_the_source_needs_only_the_rights_of_the_manual(tmp_path):
     for name in ("old", "new"):
         (tmp_path / name).mkdir()

@@ -23,7 +23,8 @@ from tests.e2e.harness import blumfeld, describe_partitions, running_cluster, wa
 from tests.interop.apache_kafka import VERSION, running_kafka_cluster
 from tests.interop.jvm import JAVA
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.release
+
 
 WAIT_S = 300
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")

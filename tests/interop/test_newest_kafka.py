@@ -11,6 +11,9 @@ from tests.interop.programs import Java, missing_folder
 from tests.interop.runs import need
 from tests.interop.streams_workers import PARTITIONS, Counts, create_topics, feed
 
+pytestmark = pytest.mark.release
+
+
 #: The last class path counts.
 NEWEST_JAVA = (*JAVA, "-cp", f"{NEWEST_KAFKA}/*:{KAFKA}/classes")
 

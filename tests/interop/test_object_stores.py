@@ -16,6 +16,9 @@ from tests.e2e.harness import BLUMFELD, Load, blumfeld, free_ports, read_all, ru
 from tests.interop.seaweed import KEY_ID, SECRET, running_seaweed
 from tests.sim.simulator.store import SimStore
 
+pytestmark = pytest.mark.release
+
+
 QUICK = {"blumfeld.remote.upload.max.lag.ms": "1000", "remote.log.manager.task.interval.ms": "200"}
 TIERED = {"remote_storage_enable": "true", "retention_ms": "-1", "local_retention_ms": "500", "segment_ms": "1000"}
 
@@ -87,7 +90,6 @@ async def test_a_deletion_ignores_missing_objects(store):
         await store.get("a/2")
 
 
-@pytest.mark.long
 @in_a_loop
 async def test_a_listing_is_longer_than_a_page_of_s3(store):
     names = [f"{number:04d}" for number in range(1050)]
@@ -96,7 +98,6 @@ async def test_a_listing_is_longer_than_a_page_of_s3(store):
     assert await store.children("a/") == names
 
 
-@pytest.mark.long
 @in_a_loop
 async def test_a_walk_has_each_object_once_when_a_page_ends_inside_a_directory(store):
     names = [f"a/{number:04d}/{name}" for number in range(350) for name in ("0.log", "1.log", "index")]
@@ -150,7 +151,7 @@ def status_with(cluster, words):
     ("location", "secret", "words"),
     [
         ("logs", "a-wrong-secret", "refuses the keys"),
-        pytest.param("absent", SECRET, "s3://absent does not exist", marks=pytest.mark.long),
+        ("absent", SECRET, "s3://absent does not exist"),
     ],
 )
 def test_the_node_and_the_commands_name_a_wrong_setting(seaweed, tmp_path, location, secret, words):
@@ -180,7 +181,7 @@ def wait_for_eviction(cluster, load):
     wait_for(probe, "eviction", 120)
 
 
-@pytest.mark.parametrize("rounds", [1, pytest.param(6, marks=pytest.mark.long)])
+@pytest.mark.parametrize("rounds", [1, 6])
 def test_nothing_is_lost_when_leaders_and_the_store_are_killed_under_load(seaweed, tmp_path, rounds):
     location = f"logs/{tmp_path.name}"
     settings = seaweed.settings(location) | QUICK

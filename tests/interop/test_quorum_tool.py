@@ -10,6 +10,9 @@ from tests.interop.clients import CLIENTS
 from tests.interop.programs import ProgramFailed, run_main
 from tests.interop.runs import need
 
+pytestmark = pytest.mark.release
+
+
 QUORUM = "org.apache.kafka.tools.MetadataQuorumCommand"
 
 

@@ -11,6 +11,9 @@ import pytest
 from tests.interop.jvm import JAVA, KAFKA, TOOLS
 from tests.interop.programs import missing_folder, missing_program
 
+pytestmark = pytest.mark.release
+
+
 MODULES = TOOLS / "js" / "node_modules"
 #: Each program takes a name, which is that of its topic and of its group.
 PROGRAMS = {
@@ -31,7 +34,11 @@ def run_all(options, prefix):
     return subprocess.run(command, env=variables, capture_output=True, text=True, timeout=300)
 
 
-@pytest.mark.parametrize("options", [(), USER, (*USER, "--mutual-tls")], ids=["administrator", "user", "mutual-tls"])
+@pytest.mark.parametrize(
+    "options",
+    [(), pytest.param(USER, marks=pytest.mark.smoke), (*USER, "--mutual-tls")],
+    ids=["administrator", "user", "mutual-tls"],
+)
 def test_each_client_writes_and_reads(options):
     done = run_all(options, "shop-")
     assert done.stdout.splitlines() == [f"shop-{name} has tea" for name in PROGRAMS], done.stderr

@@ -13,6 +13,9 @@ from cluster.host.cloud_store import CloudStore
 from cluster.seams import StoreError
 from tests.unit.client.security.tls_server import AUTHORITY, server
 
+pytestmark = pytest.mark.release
+
+
 KEYS = ("id-of-the-test", "secret-of-the-test")
 ERROR = b"<Error><Code>InvalidRequest</Code><Message>id-of-the-test must send a checksum</Message></Error>"
 

@@ -47,6 +47,9 @@ from tests.unit.broker.api.guards.requests import (
     sample_requests,
 )
 
+pytestmark = pytest.mark.release
+
+
 ADMINISTRATOR = "127.0.0.1"
 #: The source address of each user.
 ADDRESSES = {NOTHING: "127.0.0.2", READ: "127.0.0.3", WRITE: "127.0.0.4", ALL: "127.0.0.5"}

@@ -3,12 +3,17 @@
 import re
 import subprocess
 
+import pytest
+
 from cluster.config.keys import BROKER_KEYS, TOPIC_KEYS
 from cluster.config.resource_keys import GROUP_KEYS
 from cluster.config.values import ConfigError
 from tests.interop.clients import CLIENTS
 from tests.interop.jvm import JAVA
 from tests.interop.runs import need
+
+pytestmark = pytest.mark.release
+
 
 KEYS = {"broker": BROKER_KEYS, "topic": TOPIC_KEYS, "group": GROUP_KEYS}
 

@@ -20,6 +20,9 @@ from tests.interop.runs import need
 from tests.interop.steady_sends import SteadySender
 from tests.interop.twin_cluster import running_twin_cluster
 
+pytestmark = pytest.mark.release
+
+
 RECORDED = Path(__file__).with_name("kafka_outcomes.json")
 #: For every change: states without a choice of brokers that matters, and the clients that repeat the fewest requests.
 SAMPLE = {"offsets are late": ("kafkajs", "confluent-kafka"), "the controller is down": ("kafkajs", "kafka-python")}
@@ -98,13 +101,11 @@ def always_worse_than_kafka(cluster, state, clients, program):
     return worse
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("state", STATES)
 def test_no_call_always_fares_worse_than_with_kafka(cluster, state):
     assert always_worse_than_kafka(cluster, state, ALL_COMMANDS, Caller) == {}
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("state", STATES_OF_SENDS)
 def test_steady_sends_recover_as_with_kafka(cluster, state):
     assert always_worse_than_kafka(cluster, state, PRODUCERS, SteadySender) == {}

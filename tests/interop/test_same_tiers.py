@@ -32,6 +32,9 @@ from tests.interop.programs import missing_folder
 from tests.interop.same_requests import Recorder, differences
 from tests.interop.tier_settings import KAFKA_SETTINGS, SETTINGS, STORE_JARS
 
+pytestmark = pytest.mark.release
+
+
 #: A pattern for the scenario, request and response field -> the reason for the difference.
 KNOWN_DIFFERENCES = {
     r"offsets: (all evicted|deleted below \d+): -3 .* -1 in Kafka": "the largest timestamp is found in the store too",
@@ -177,7 +180,6 @@ def switching(recorder):
     log.look("past retention")
 
 
-@pytest.mark.long
 def test_every_difference_from_apache_kafka_has_a_reason(tmp_path):
     if missing := missing_folder(STORE_JARS):
         pytest.skip(missing)

@@ -16,6 +16,7 @@ import subprocess
 import sys
 from contextlib import ExitStack, contextmanager
 
+import pytest
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
 
 from blumfeld.sync import Admin
@@ -23,6 +24,9 @@ from tests.e2e.harness import running_cluster
 from tests.interop.jvm import TOOLS
 from tests.interop.programs import HERE, PROGRAM_TIMEOUT_S, missing_folder, missing_program
 from tests.interop.runs import need
+
+pytestmark = pytest.mark.release
+
 
 FORMATS = ("AVRO", "PROTOBUF", "JSON")
 MODULES = TOOLS / "js" / "node_modules"

@@ -20,6 +20,8 @@ from tests.interop.programs import missing_folder, missing_program
 from tests.interop.runs import need
 from tests.unit.client.schemas.records.generated import avro_case, avro_case_of_maps, json_case, protobuf_case
 
+pytestmark = pytest.mark.release
+
 
 def test_java_reads_the_avro_that_we_write_as_the_same_value_and_the_reverse():
     need(missing_program("java") or missing_folder(KAFKA / "classes" / "AvroValues.class"))

@@ -27,6 +27,9 @@ from tests.interop.interface import REPLICATION_FACTOR, TIMEOUT_S, Client
 from tests.interop.runs import need
 from tests.interop.secured import Secured, secured_blumfeld
 
+pytestmark = pytest.mark.release
+
+
 LETTERBOX = "letterbox"
 #: The console tools are tested separately.
 NAMES = [name for name in CLIENTS if name != "console"]

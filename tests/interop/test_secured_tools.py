@@ -16,6 +16,9 @@ from tests.interop.jvm import ProgramResult, shared_jvm
 from tests.interop.runs import need
 from tests.interop.secured import USERS, Secured, secured_blumfeld, secured_kafka
 
+pytestmark = pytest.mark.release
+
+
 ACLS = "org.apache.kafka.tools.AclCommand"
 CONFIGS = "kafka.admin.ConfigCommand"
 TOPICS = "org.apache.kafka.tools.TopicCommand"

@@ -13,6 +13,9 @@ from tests.interop.console import tool
 from tests.interop.jvm import shared_jvm
 from tests.interop.runs import need
 
+pytestmark = pytest.mark.release
+
+
 ROOT = Path(__file__).parents[2]
 CLASSES = {
     "kafka-topics": "org.apache.kafka.tools.TopicCommand",
@@ -78,7 +81,6 @@ def test_kafka_topics(both):
         assert ours == real, options
 
 
-@pytest.mark.long
 def test_the_console_producer_and_consumer(both):
     both("kafka-topics --create --topic NAME --partitions 1")
     keys = "--reader-property parse.key=true --reader-property key.separator=: --reader-property null.marker=-"

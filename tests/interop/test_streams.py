@@ -11,6 +11,9 @@ from tests.interop.programs import Java, run_main
 from tests.interop.runs import need
 from tests.interop.streams_workers import PARTITIONS, SETTINGS, Counts, create_topics, feed, workers
 
+pytestmark = pytest.mark.release
+
+
 RECORDS = 4000
 STREAMS_GROUPS = "org.apache.kafka.tools.streams.StreamsGroupCommand"
 
@@ -58,7 +61,7 @@ def value_of(number: int) -> str:
     return f"every w{number % 7}"
 
 
-@pytest.mark.parametrize("protocol", [pytest.param("classic", marks=pytest.mark.long), "streams"])
+@pytest.mark.parametrize("protocol", ["classic", "streams"])
 def test_each_word_is_counted_once(cluster, tmp_path, protocol):
     found = run(cluster, f"words-{protocol}", "words", ("lines",), tmp_path, 2 * RECORDS).found
     expected = {f"w{each}": len(range(each, RECORDS, 7)) for each in range(7)} | {"every": RECORDS}
@@ -83,7 +86,6 @@ def test_a_foreign_key_join_finds_the_customer_of_each_order(cluster, tmp_path):
     assert found.found.keys() == {"city-0", "city-1"}
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("protocol", ["classic", "streams"])
 def test_each_pair_is_joined_and_counted_in_its_window_once(cluster, tmp_path, protocol):
     found = run(cluster, f"pairs-{protocol}", "pairs", ("left", "right"), tmp_path, RECORDS).found

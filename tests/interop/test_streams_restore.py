@@ -8,7 +8,6 @@ import time
 from collections import Counter
 from contextlib import contextmanager
 
-import pytest
 from confluent_kafka import Producer
 
 from cluster.bucket.documents import unframe
@@ -44,7 +43,6 @@ def newest_point_ms(store):
     return sum(parse_point(unframe(str(each.relative_to(store)), each.read_bytes())).taken_ms for each in files)
 
 
-@pytest.mark.long
 def test_a_streams_application_has_the_right_counts_after_a_restore(tmp_path):
     need(Java().missing())
     seed = random.randrange(2**32)

@@ -13,6 +13,9 @@ from tests.interop.interface import TIMEOUT_S
 from tests.interop.programs import run_main
 from tests.interop.runs import need
 
+pytestmark = pytest.mark.release
+
+
 TRANSACTIONS = "org.apache.kafka.tools.TransactionsCommand"
 DUMP = "org.apache.kafka.tools.DumpLogSegments"
 LOG = "__transaction_state"

@@ -92,7 +92,7 @@ def run_suite(pick: re.Pattern[str], jobs: int, again: str | None) -> int:
     pending = [test for test in started if test not in kept]
     print(f"{len(selected)} tests: {len(pending)} to run, {len(selected) - len(started)} listed as not to be started")
     if kept:
-        print(f"{len(kept)} have a result for this code already; AGAIN=all or AGAIN=unexpected repeats them")
+        print(f"{len(kept)} have a result for this code already; --again all or --again unexpected repeats them")
     print(f"results and logs are in {os.path.relpath(suite.directory)}", flush=True)
     suite.run(pending, jobs)
 

@@ -2,7 +2,7 @@
 
 import re
 
-from tests.run_levels import ROOT
+from tests.releases import ROOT
 
 
 def test_each_known_fault_has_one_row_and_one_marked_test():

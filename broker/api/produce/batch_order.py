@@ -26,7 +26,7 @@ from cluster.structures.bounded_dicts import evict_oldest
 #: The number of (partition, producer) entries. Beyond it the oldest is dropped, which costs its producer another retry.
 ENTRIES_MAX: Final = 10_000
 #: The software names (KIP-511) of the protected clients, besides librdkafka and its wrappers. A client belongs here
-#: only if its current release and an old one pass `make same-faults` and the election tests with the rule.
+#: only if its current release and an old one pass `make job NAME=same-faults` and the election tests with the rule.
 PROTECTED_CLIENTS: Final = frozenset({"blumfeld-python", "apache-kafka-java", "kgo", "kafka-python"})
 
 

@@ -12,6 +12,9 @@ from client.sync import Consumer, Producer
 from cluster.ids import TopicPartition
 from tests.e2e.harness import Cluster, blumfeld, wait_for
 
+pytestmark = pytest.mark.release
+
+
 PARTITIONS = 3
 
 

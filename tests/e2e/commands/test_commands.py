@@ -8,7 +8,11 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from tests.e2e.harness import Cluster, blumfeld, free_ports, wait_for
+
+pytestmark = pytest.mark.release
 
 
 def test_each_detached_node_runs_in_its_own_session(cluster: Cluster) -> None:

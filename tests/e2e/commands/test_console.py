@@ -12,6 +12,8 @@ from node.runtime import node_lock
 from tests.e2e.commands.consoles import cluster_with_console, standalone_console
 from tests.e2e.harness import blumfeld, wait_for
 
+pytestmark = pytest.mark.release
+
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):

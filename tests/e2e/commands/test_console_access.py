@@ -5,6 +5,9 @@ import pytest
 from tests.e2e.commands.consoles import cluster_with_console, standalone_console
 from tests.e2e.harness import blumfeld, wait_for
 
+pytestmark = pytest.mark.release
+
+
 PASSWORD = "not for the log"
 
 

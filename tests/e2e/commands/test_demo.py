@@ -11,6 +11,8 @@ import pytest
 from testkit.local.free_ports import free_ports
 from tests.e2e.harness import wait_for
 
+pytestmark = pytest.mark.release
+
 
 @pytest.mark.parametrize(("number", "after"), [(signal.SIGTERM, "starting three"), (signal.SIGHUP, "the first record")])
 def test_an_ended_demo_leaves_no_node_and_no_file(tmp_path, number, after):

@@ -20,6 +20,8 @@ from testkit.local.free_ports import free_ports
 from tests.e2e.harness import BLUMFELD, blumfeld, wait_for
 from tools.default_cluster import default_directory, remember
 
+pytestmark = pytest.mark.release
+
 
 class Step(NamedTuple):
     #: `{}` stands for the name.

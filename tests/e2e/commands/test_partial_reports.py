@@ -12,6 +12,9 @@ from tests.e2e.commands.consoles import cluster_with_console
 from tests.e2e.harness import blumfeld, wait_for
 from tests.e2e.nodes.metrics import get, samples, total
 
+pytestmark = pytest.mark.release
+
+
 SINGLE_COPIES = ("offsets.topic.replication.factor", "transaction.state.log.replication.factor")
 
 

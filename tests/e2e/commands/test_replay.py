@@ -25,6 +25,9 @@ from tools.replay.ledger import Ledger
 from tools.search.decoding import RecordDecoding
 from tools.target import Target
 
+pytestmark = pytest.mark.release
+
+
 PAGE = (Path(__file__).parents[3] / "docs" / "records.md").read_text()
 AN_HOUR_AGO_MS = round(time.time() * 1000) - 3_600_000
 

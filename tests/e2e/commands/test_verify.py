@@ -5,9 +5,13 @@ import signal
 import subprocess
 from contextlib import contextmanager
 
+import pytest
+
 from testkit.local import faults
 from tests.e2e.harness import BLUMFELD, blumfeld, wait_for
 from tools.verify.history import analyse, load, lost_values
+
+pytestmark = pytest.mark.release
 
 
 @contextmanager

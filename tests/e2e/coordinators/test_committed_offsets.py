@@ -10,6 +10,9 @@ from confluent_kafka import Consumer, TopicPartition
 from broker.coordinator.routing import partition_for
 from tests.e2e.harness import Cluster, running_cluster, wait_for
 
+pytestmark = pytest.mark.release
+
+
 OFFSETS = "__consumer_offsets"
 TOPIC = "orders"
 PARTITIONS = 4

@@ -13,6 +13,9 @@ from tests.e2e.coordinators.group_client import SocketGroupClient
 from tests.e2e.harness import Cluster, running_cluster
 from tests.unit.broker.coordinator.groups import classic_table
 
+pytestmark = pytest.mark.release
+
+
 #: An external cluster to check instead, such as Apache Kafka with the settings below.
 BOOTSTRAP = os.environ.get("BLUMFELD_INTEROP_BOOTSTRAP", "")
 

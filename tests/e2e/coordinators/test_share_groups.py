@@ -15,6 +15,9 @@ from blumfeld import ErrorCode, KafkaError, NewTopic, TopicPartition
 from blumfeld.sync import Admin, Producer, ShareConsumer
 from tests.e2e.harness import blumfeld, running_cluster, wait_for
 
+pytestmark = pytest.mark.release
+
+
 PAGE = (Path(__file__).parents[3] / "docs" / "queues.md").read_text()
 SETTINGS = {
     "share.coordinator.state.topic.num.partitions": "3",

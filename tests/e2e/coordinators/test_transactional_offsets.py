@@ -9,6 +9,9 @@ from confluent_kafka import Consumer, KafkaException, Message, Producer, TopicPa
 from broker.coordinator.routing import partition_for
 from tests.e2e.harness import Cluster, wait_for
 
+pytestmark = pytest.mark.release
+
+
 OFFSETS = "__consumer_offsets"
 RECORDS = 400
 #: The maximum number of records per transaction.

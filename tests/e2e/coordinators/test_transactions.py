@@ -10,6 +10,9 @@ from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 from tests.e2e.harness import Cluster, wait_for
 
+pytestmark = pytest.mark.release
+
+
 PARTITIONS = 3
 
 

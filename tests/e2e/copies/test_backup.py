@@ -23,6 +23,9 @@ from tests.e2e.copies.backed_up_topics import bounds, read, write
 from tests.e2e.harness import BLUMFELD, Load, blumfeld, running_cluster, wait_for
 from tests.e2e.processes import is_connected
 
+pytestmark = pytest.mark.release
+
+
 AUTHORIZER = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "super.users": "User:ANONYMOUS",

@@ -12,6 +12,9 @@ from tools.backup.calls import BackupAdmin
 from tools.backup.cut import take_cut
 from tools.backup.folder import Folder
 
+pytestmark = pytest.mark.release
+
+
 PLAIN, OUTPUT = TopicPartition("plain", 0), TopicPartition("output", 0)
 
 

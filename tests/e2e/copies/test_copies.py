@@ -37,6 +37,9 @@ from tools.backup.restore import ClusterRestore
 from tools.mirror import switch as switching
 from tools.mirror.follower import Mirror
 
+pytestmark = pytest.mark.release
+
+
 SEEDS = range(4 if os.environ.get(LEVEL_VARIABLE) == ALL else 1)
 
 NOT_ASKED = {
@@ -53,6 +56,7 @@ NOT_ASKED = {
 NOT_MIRRORED = {"passwords": "user list", "configs of brokers": "cluster config"}
 
 
+@pytest.mark.smoke
 def test_every_command_is_compared_or_has_a_reason():
     reasons = {name.strip(): reason for reason, names in NOT_ASKED.items() for name in names.split(",")}
     asked = {*QUESTIONS, *(line.partition(" -")[0] for line in ABOUT_NODES)}
@@ -139,7 +143,15 @@ def by_backup_of_a_mirror(source, copy):
 
 
 @pytest.mark.parametrize(
-    "make", [by_backup, by_mirror, from_the_store, by_mirror_in_steps, by_two_backups, by_backup_of_a_mirror]
+    "make",
+    [
+        pytest.param(by_backup, marks=pytest.mark.smoke),
+        by_mirror,
+        from_the_store,
+        by_mirror_in_steps,
+        by_two_backups,
+        by_backup_of_a_mirror,
+    ],
 )
 def test_a_copy_answers_like_its_source(source, copy, make):
     omitted = "".join(re.findall("not copied: .*", make(source, copy)))

@@ -24,6 +24,8 @@ from tools.mirror.errors import MirrorError
 from tools.mirror.follower import Mirror
 from tools.mirror.ledger import LEDGER_TOPIC, Ledger
 
+pytestmark = pytest.mark.release
+
 
 @pytest.fixture(scope="module")
 def old(tmp_path_factory):

@@ -34,6 +34,9 @@ from tools.mirror.errors import MirrorError
 from tools.mirror.follower import Mirror
 from tools.mirror.options import MirrorOptions
 
+pytestmark = pytest.mark.release
+
+
 STEPS = 40
 SETTINGS = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",

@@ -5,11 +5,16 @@ import re
 import subprocess
 import sys
 
+import pytest
+
 from testkit.local.free_ports import free_ports
 from tests.e2e.harness import blumfeld, running_cluster
 from tests.e2e.manual.page_examples import ROOT, run_page
 from tests.e2e.manual.shown_output import assert_shown
 from tests.e2e.shell import run
+
+pytestmark = pytest.mark.release
+
 
 EXAMPLES = ROOT / "examples"
 

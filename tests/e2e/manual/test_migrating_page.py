@@ -22,6 +22,8 @@ from tools.mirror import id_search
 from tools.mirror import switch as switching
 from tools.mirror.follower import Mirror
 
+pytestmark = pytest.mark.release
+
 
 class Pair:
     def __init__(self, old, new):

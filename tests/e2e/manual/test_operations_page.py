@@ -9,6 +9,9 @@ from testkit.local.free_ports import free_ports
 from tests.e2e.manual.shown_output import assert_shown
 from tests.e2e.shell import run
 
+pytestmark = pytest.mark.release
+
+
 DOCS = Path(__file__).parents[3] / "docs"
 NAMES = ("operations", "no-leader", "disk-problems", "corrupt-logs", "lost-disks", "backup", "deleted-records")
 PAGES = "".join((DOCS / f"{name}.md").read_text() for name in NAMES)

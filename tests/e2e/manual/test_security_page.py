@@ -3,9 +3,14 @@
 import re
 from pathlib import Path
 
+import pytest
+
 from testkit.local.free_ports import free_ports
 from tests.e2e.manual.shown_output import assert_shown
 from tests.e2e.shell import run
+
+pytestmark = pytest.mark.release
+
 
 PAGE = (Path(__file__).parents[3] / "docs" / "security.md").read_text()
 EXAMPLES = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)

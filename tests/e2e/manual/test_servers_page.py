@@ -13,6 +13,9 @@ import pytest
 
 from tests.e2e.harness import wait_for
 
+pytestmark = pytest.mark.release
+
+
 ROOT = Path(__file__).parents[3]
 BIN = Path(sys.executable).parent
 UNIT = (ROOT / "deploy" / "blumfeld.service").read_text().replace("/opt/blumfeld/bin", str(BIN))

@@ -5,6 +5,8 @@ import json
 import re
 from pathlib import Path
 
+import pytest
+
 from cluster.config.store import parse_store_url
 from cluster.host.stores import open_bucket
 from cluster.seams import StoreError
@@ -14,6 +16,9 @@ from tests.e2e.shell import run
 from tools.backup.bucket_contents import find_cluster, read_contents
 from tools.backup.manifest import BackupError
 from tools.backup.progress import Progress
+
+pytestmark = pytest.mark.release
+
 
 DOCS = Path(__file__).parents[3] / "docs"
 

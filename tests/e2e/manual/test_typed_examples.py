@@ -5,6 +5,11 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
+pytestmark = pytest.mark.release
+
+
 ROOT = Path(__file__).parents[3]
 #: Strict mode reports a `type: ignore` that has no error to ignore.
 INFERENCE = """

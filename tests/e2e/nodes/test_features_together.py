@@ -236,6 +236,7 @@ def test_all_features(tmp_path):
     go_through_a_failover(tmp_path, FEATURES)
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("features", pairwise_subsets(), ids="-".join)
 def test_each_pair_of_features(tmp_path, features):
     go_through_a_failover(tmp_path, features)

@@ -37,6 +37,9 @@ from tests.e2e.harness import Cluster, Load, blumfeld, free_ports, read_all, run
 from tests.e2e.processes import is_running, resident_bytes, roles
 from tests.e2e.raw import Raw, batch
 
+pytestmark = pytest.mark.release
+
+
 IDLE_MS = 3000
 
 

@@ -4,10 +4,15 @@ import os
 import signal
 from urllib.request import ProxyHandler, build_opener
 
+import pytest
+
 from testkit.local import faults
 from testkit.local.free_ports import free_ports
 from tests.e2e.harness import Load, running_cluster, wait_for
 from tests.e2e.processes import command_line, is_running, roles
+
+pytestmark = pytest.mark.release
+
 
 IMITATION = """
 from node.runtime import processes, role_process

@@ -3,8 +3,12 @@
 import os
 from urllib.request import urlopen
 
+import pytest
+
 from node.runtime.log_files import SIZE_BYTES_MAX
 from tests.e2e.harness import running_cluster, wait_for
+
+pytestmark = pytest.mark.release
 
 
 def fill_until_rotated(file):

@@ -18,6 +18,8 @@ from testkit.local.free_ports import free_ports
 from tests.e2e.harness import Cluster, blumfeld, read_all, wait_for
 from tests.e2e.nodes.metrics import MONITORING, ROOT, get, samples, total
 
+pytestmark = pytest.mark.release
+
 
 @contextmanager
 def monitored_cluster(directory, *options, nodes=3):

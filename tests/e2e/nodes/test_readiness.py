@@ -1,11 +1,14 @@
 """The container readiness probe on real nodes."""
 
+import pytest
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
 
 from cluster.config.properties import render_properties
 from deploy.health import why_not_ready
 from tests.e2e.harness import running_cluster, wait_for
+
+pytestmark = pytest.mark.release
 
 
 def test_a_node_is_ready_when_it_has_caught_up_and_also_while_another_is_down(tmp_path):

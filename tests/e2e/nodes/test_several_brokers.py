@@ -20,7 +20,10 @@ from tests.chaos.machine import CommandFailed
 from tests.e2e.harness import BLUMFELD, blumfeld, read_all, wait_for
 from tests.e2e.nodes.metrics import get
 
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs /proc and several loopback addresses")
+pytestmark = [
+    pytest.mark.release,
+    pytest.mark.skipif(sys.platform != "linux", reason="needs /proc and several loopback addresses"),
+]
 
 
 class Hosts:
@@ -157,6 +160,7 @@ def mount_anew(disk):
     disk.mount()
 
 
+@pytest.mark.smoke
 def test_a_dead_or_unmounted_disk_stops_only_its_own_roles_until_it_is_back_or_replaced(disks, hosts):
     def send(broker):
         producer = confluent_kafka.Producer({"bootstrap.servers": hosts.bootstrap, "log_level": 0})

@@ -22,6 +22,8 @@ from tests.e2e.manual.shown_output import assert_shown
 from tests.e2e.registry.registry_calls import BOX, call, id_for, record
 from tests.unit.node.registry.protobuf_files import JAVA, PYTHON, SERIALIZERS, SOURCE
 
+pytestmark = pytest.mark.release
+
 
 @contextmanager
 def registry(servers):

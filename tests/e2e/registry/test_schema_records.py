@@ -29,6 +29,9 @@ from client.schemas.records.as_json import JsonDecoder
 from tests.e2e.harness import free_ports
 from tests.unit.node.registry.protobuf_files import WRITERS, Box
 
+pytestmark = pytest.mark.release
+
+
 AVRO = json.dumps(
     {
         "type": "record",

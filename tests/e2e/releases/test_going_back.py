@@ -37,6 +37,9 @@ from tests.releases import LAST_RELEASE, extract
 from tests.unit.node.registry.protobuf_files import PYTHON, SOURCE
 from tools.mirror.ledger import LEDGER_TOPIC, Kind
 
+pytestmark = pytest.mark.release
+
+
 SETTINGS = copies.SETTINGS | {
     "blumfeld.remote.upload.max.lag.ms": "2000",
     "blumfeld.remote.copied.topics": "users",

@@ -8,6 +8,9 @@ from tests.e2e.harness import Load, blumfeld, wait_for, write_in_a_transaction
 from tests.e2e.replication.served_nodes import served_nodes
 from tests.releases import FORMATS, OLD_CODE_MARK, extract
 
+pytestmark = pytest.mark.release
+
+
 #: 0.10.0, the last release whose nodes are refused.
 REFUSED_RELEASE = FORMATS[9]
 WAYS_FORWARD = "upgrade release by release, or stop all nodes"
@@ -41,7 +44,13 @@ def wait_for_writes(load):
     wait_for(lambda: len(load.times) > before + 30 or None, "writes to every partition", 60)
 
 
-@pytest.mark.parametrize("release", FORMATS.values(), ids=[f"format{number}" for number in FORMATS])
+@pytest.mark.parametrize(
+    "release",
+    [
+        pytest.param(commit, id=f"format{number}", marks=[pytest.mark.smoke] * (number == 1))
+        for number, commit in FORMATS.items()
+    ],
+)
 def test_three_nodes_of_any_release_upgrade_with_all_of_them_stopped(tmp_path_factory, tmp_path, release):
     with served_nodes(tmp_path) as nodes:
         _, bootstrap = start_cluster_of(release, nodes, tmp_path_factory.mktemp("release"))
@@ -59,7 +68,7 @@ def test_three_nodes_of_any_release_upgrade_with_all_of_them_stopped(tmp_path_fa
         assert [nodes.log(node_id).count(OLD_CODE_MARK) for node_id in NODES] == [1, 1, 1]
 
 
-@pytest.mark.parametrize("node_id", [1, 3])
+@pytest.mark.parametrize("node_id", [pytest.param(1, marks=pytest.mark.smoke), 3])
 def test_a_node_that_is_upgraded_too_far_names_both_ways_forward_and_can_go_back(tmp_path_factory, tmp_path, node_id):
     with served_nodes(tmp_path) as nodes:
         earlier, bootstrap = start_cluster_of(REFUSED_RELEASE, nodes, tmp_path_factory.mktemp("release"))

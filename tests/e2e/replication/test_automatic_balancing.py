@@ -2,10 +2,14 @@
 
 from collections import Counter
 
+import pytest
 from confluent_kafka import ConsumerGroupTopicPartitions, TopicPartition
 from confluent_kafka.admin import AdminClient
 
 from tests.e2e.harness import Load, blumfeld, read_all, running_cluster, wait_for
+
+pytestmark = pytest.mark.release
+
 
 SETTINGS = {
     "blumfeld.balance.enable": "true",

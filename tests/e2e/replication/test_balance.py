@@ -4,9 +4,12 @@ import signal
 import subprocess
 from collections import Counter
 
+import pytest
 from confluent_kafka.admin import AdminClient
 
 from tests.e2e.harness import BLUMFELD, Load, blumfeld, running_cluster, wait_for
+
+pytestmark = pytest.mark.release
 
 
 def accept_sigint():

@@ -2,9 +2,13 @@
 
 import subprocess
 
+import pytest
+
 from blumfeld import ConfigResource, NewTopic, ResourceType
 from blumfeld.sync import Admin, Producer
 from tests.e2e.harness import BLUMFELD, running_cluster
+
+pytestmark = pytest.mark.release
 
 
 def test_two_drains_empty_both_brokers_while_topics_are_deleted_and_created(tmp_path):

@@ -19,6 +19,9 @@ from testkit.local.readiness import brokers_seen_by
 from tests.e2e.harness import Cluster, Load, read_all, running_cluster, wait_for
 from tests.e2e.raw import Raw
 
+pytestmark = pytest.mark.release
+
+
 PARTITIONS = 3
 
 
@@ -99,6 +102,7 @@ def test_a_killed_broker_stays_listed_even_if_no_metadata_was_requested_before_t
             assert {broker.node_id for broker in raw.ask(MetadataRequest(topics=[]), 9).brokers} == {1, 2, 3}
 
 
+@pytest.mark.smoke
 def test_a_paused_leader_acknowledges_nothing_and_truncates_its_divergent_log(cluster: Cluster) -> None:
     cluster.create_topic("paused", partitions=1)
     with Load(cluster.bootstrap, "paused", 1) as load:

@@ -13,6 +13,9 @@ from confluent_kafka import Consumer, Producer
 from tests.e2e.harness import blumfeld, describe_partitions, logged_warnings, running_cluster, wait_for
 from tests.e2e.releases.stored import run_command
 
+pytestmark = pytest.mark.release
+
+
 CONSUMERS = 10
 #: What the history says of the failed broker.
 CAUSES = {
@@ -57,8 +60,14 @@ def write(bootstrap, value):
     assert results == [None]
 
 
-@pytest.mark.parametrize("place", ["beside-the-active-controller", "elsewhere"])
-@pytest.mark.parametrize("failure", CAUSES)
+@pytest.mark.parametrize(
+    ("failure", "place"),
+    [
+        pytest.param(failure, place, marks=[pytest.mark.smoke] * ((failure, place) == ("cut", "elsewhere")))
+        for failure in CAUSES
+        for place in ("beside-the-active-controller", "elsewhere")
+    ],
+)
 def test_default_consumers_move_to_the_new_leader(tmp_path, failure, place):
     def wait_until_all_read(value):
         what = f"{value} in all consumers"

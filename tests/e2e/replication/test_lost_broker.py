@@ -1,6 +1,10 @@
 """All nodes are killed, and one machine never returns."""
 
+import pytest
+
 from tests.e2e.harness import blumfeld, running_cluster, wait_for, write_in_a_transaction
+
+pytestmark = pytest.mark.release
 
 
 def test_the_advice_of_the_status_ends_the_wait_of_all_partitions(tmp_path):

@@ -8,6 +8,8 @@ from confluent_kafka.admin import AdminClient
 from client.sync import Admin
 from tests.e2e.harness import BLUMFELD, blumfeld, running_cluster, wait_for
 
+pytestmark = pytest.mark.release
+
 
 class Lab:
     def __init__(self, cluster):

@@ -2,6 +2,8 @@
 
 import functools
 
+import pytest
+
 from cluster.errors import ErrorCode
 from cluster.wire.messages.cluster_admin import (
     AlterPartitionReassignmentsRequest,
@@ -11,6 +13,9 @@ from cluster.wire.messages.cluster_admin import (
 )
 from tests.e2e.harness import Cluster, Load, wait_for
 from tests.e2e.raw import Raw
+
+pytestmark = pytest.mark.release
+
 
 TOPIC = "reassigned"
 PARTITIONS = 3

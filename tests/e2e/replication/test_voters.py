@@ -3,12 +3,16 @@
 import subprocess
 import time
 
+import pytest
+
 from blumfeld.sync import Admin
 from testkit.local.cluster import load
 from testkit.local.free_ports import free_ports
 from tests.e2e.commands.consoles import Console
 from tests.e2e.harness import BLUMFELD, Cluster, Load, blumfeld, read_all, running_cluster, wait_for
 from tests.e2e.replication.served_nodes import served_nodes
+
+pytestmark = pytest.mark.release
 
 
 def quorum_of(bootstrap):

@@ -25,6 +25,9 @@ from tests.e2e.harness import BLUMFELD, blumfeld, running_cluster, wait_for
 from tests.e2e.rest.cutting_link import cutting_link
 from tests.e2e.rest.rest_proxies import PAGE, Proxy
 
+pytestmark = pytest.mark.release
+
+
 MANUAL = {"auto.commit.enable": False}
 
 

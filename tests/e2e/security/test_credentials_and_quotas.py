@@ -5,6 +5,8 @@ and a kill of all nodes.
 from pathlib import Path
 from typing import NamedTuple
 
+import pytest
+
 from client.security.mechanisms import SaltedPasswords, ScramExchange
 from cluster.errors import ErrorCode
 from cluster.security.acls import AclOperation, AclResourceType, Permission
@@ -23,6 +25,9 @@ from cluster.wire.messages.sasl import SaslAuthenticateRequest, SaslHandshakeReq
 from cluster.wire.messages.scram import AlterUserScramCredentialsRequest, ScramCredentialUpsertion
 from tests.e2e.raw import Raw
 from tests.e2e.security.secured import SecuredCluster, secured_cluster
+
+pytestmark = pytest.mark.release
+
 
 MECHANISM = ScramMechanism.SCRAM_SHA_256
 #: Unauthenticated clients on the PLAINTEXT listener are super users.

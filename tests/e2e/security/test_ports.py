@@ -18,7 +18,10 @@ from tests.e2e.security.secured import secured_cluster
 from tests.unit.cluster.net.declared_calls import DECLARED
 from tests.unit.cluster.security.certificate_authority import Authority
 
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="it finds the sockets of processes in /proc")
+pytestmark = [
+    pytest.mark.release,
+    pytest.mark.skipif(sys.platform != "linux", reason="it finds the sockets of processes in /proc"),
+]
 
 METHODS = [*DECLARED, *DECLARED_PATHS]
 AUTHORITY = Authority()

@@ -16,6 +16,9 @@ from cli.main import main
 from testkit.local.free_ports import free_ports
 from tests.e2e.harness import blumfeld
 
+pytestmark = pytest.mark.release
+
+
 COMMAND = (sys.executable, "-P", "-m", "blumfeld")
 
 

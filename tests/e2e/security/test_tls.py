@@ -3,9 +3,13 @@
 import shutil
 from pathlib import Path
 
+import pytest
+
 from testkit.local.cluster import HOST, start_node
 from testkit.local.readiness import brokers_seen_by
 from tests.e2e.harness import Load, blumfeld, running_cluster, wait_for
+
+pytestmark = pytest.mark.release
 
 
 def test_a_cluster_with_certificates_fails_over_and_rejects_untrusted_nodes(tmp_path: Path) -> None:

@@ -12,6 +12,8 @@ from testkit.local.free_ports import free_ports
 from tests.e2e.harness import wait_for
 from tests.e2e.security.token_issuer import AUDIENCE, TokenIssuer
 
+pytestmark = pytest.mark.release
+
 
 def test_listeners_open_when_the_keys_are_read(tmp_path):
     port, keys, log = free_ports(2), tmp_path / "keys.json", tmp_path / "node.log"

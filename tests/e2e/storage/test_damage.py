@@ -27,6 +27,9 @@ from tests.e2e.processes import is_running
 from tests.e2e.raw import Raw
 from tests.e2e.storage.small_disks import NODES, data, small_disk
 
+pytestmark = pytest.mark.release
+
+
 #: The node whose disk is damaged.
 VICTIM = 3
 RECORDS = 400

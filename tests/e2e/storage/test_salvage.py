@@ -9,6 +9,8 @@ from confluent_kafka import Producer
 from tests.e2e.harness import blumfeld, read_all, running_cluster
 from tests.unit.node.salvage.strays import write_stray
 
+pytestmark = pytest.mark.release
+
 
 @pytest.fixture
 def survivor(tmp_path):

@@ -4,9 +4,14 @@ import re
 import shutil
 from pathlib import Path
 
+import pytest
+
 from tests.e2e.harness import blumfeld, running_cluster, wait_for
 from tests.e2e.releases.format5_topics import IN_STORE, ON_DISK
 from tests.e2e.releases.stored import append, read, run_command, stored_cluster
+
+pytestmark = pytest.mark.release
+
 
 STORE = Path(__file__).parents[1] / "releases/format5/lab/store"
 
@@ -61,6 +66,7 @@ def test_an_upgraded_cluster_copies_a_compacted_topic_and_is_restored_to_its_poi
         assert run_command(new, "consume", "users", "--group", "billing", "-n", "1", "-f", "%o") == "4"
 
 
+@pytest.mark.smoke
 def test_a_restore_names_missing_records(tmp_path):
     store = shutil.copytree(STORE, tmp_path / "store")
     next(store.glob("*/topics/40*/0/segments/*03-*/0.log")).write_bytes(b"")

@@ -14,6 +14,9 @@ from cluster.host.disk import HostDisk
 from cluster.storage import DELETED_SEGMENTS
 from tests.e2e.harness import BLUMFELD, blumfeld, running_cluster, wait_for
 
+pytestmark = pytest.mark.release
+
+
 #: Makes the wall clock of a process a year fast for as long as a file exists.
 WRONG_CLOCK = """
 import os, time

@@ -20,6 +20,8 @@ from client.schemas.records.wire import id_prefix, write_path
 from client.schemas.registry import SchemaReference, SchemaText
 from tests.e2e.harness import BLUMFELD, wait_for
 
+pytestmark = pytest.mark.release
+
 
 @pytest.fixture(scope="module")
 def cluster():

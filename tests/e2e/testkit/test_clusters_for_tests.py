@@ -14,6 +14,9 @@ from testkit.local.free_ports import free_ports
 from tests.e2e.harness import blumfeld, wait_for
 from tests.e2e.testkit.user_projects import pytest_on
 
+pytestmark = pytest.mark.release
+
+
 _RUN = (sys.executable, "-P", "-m", "blumfeld", "run", "-n", "1", "--")
 
 

@@ -13,6 +13,9 @@ from tests.e2e.shell import run
 from tests.unit.testkit.verdict.programs import Api, Parts, events_in
 from tests.unit.testkit.verdict.virtual_stage import verdict_of
 
+pytestmark = pytest.mark.release
+
+
 PROGRAM = f"env PYTHONPATH={shlex.quote(str(Path(__file__).parents[3]))} python -m tests.e2e.testkit.generated_program"
 
 

@@ -5,8 +5,13 @@ import shlex
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import pytest
+
 from testkit.verdict.scenarios import SCENARIOS
 from tests.e2e.shell import run
+
+pytestmark = pytest.mark.release
+
 
 PAGE = (Path(__file__).parents[3] / "docs" / "lost-records.md").read_text()
 PROGRAM = shlex.quote(str(Path(__file__).with_name("habits.py")))

@@ -12,6 +12,9 @@ from blumfeld.sync import Consumer, Producer
 from blumfeld.testing import ClusterError, local_cluster
 from tests.e2e.shell import run
 
+pytestmark = pytest.mark.release
+
+
 PAGE = (Path(__file__).parents[3] / "docs" / "request-faults.md").read_text()
 
 

@@ -24,6 +24,9 @@ from testkit.proxy.sink_requests import Effect
 from tests.e2e.shell import run
 from tests.unit.testkit.proxy.postgresql_messages import execute, message, prepare, query
 
+pytestmark = pytest.mark.release
+
+
 PROGRAM = f"python {shlex.quote(str(Path(__file__).with_name('services.py')))}"
 #: Debian keeps the server's programs out of PATH.
 INITDB = shutil.which("initdb") or max(Path("/usr/lib/postgresql").glob("*/bin/initdb"), default=None)

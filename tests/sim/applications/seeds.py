@@ -13,7 +13,7 @@ from tests.sim.applications.site import Site
 from tests.sim.applications.writer import writer
 
 _ROUND = [writer, readers, lone_reader, developer, acknowledgers, readers, copiers, queue_workers, jobs]
-#: The gate runs the first ten seeds.
+#: Pre-merge CI runs the first ten seeds.
 _TURNS = [*_ROUND, outage, *_ROUND, runners, acknowledgers, *_ROUND, runners, acknowledgers]
 
 

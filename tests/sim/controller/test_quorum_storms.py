@@ -9,6 +9,7 @@ from tests.unit.controller.raft.storm import storm
 SEEDS = (3, 11, 13, 17, 18, 19)
 
 
+@pytest.mark.release
 def test_storms_make_voters_of_the_unmodified_library_apply_different_commands() -> None:
     violations = [violation_of(storm, seed, 60_000) for seed in SEEDS]
     assert sum("elsewhere" in (violation or "") for violation in violations) >= 4, violations

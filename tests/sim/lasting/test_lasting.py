@@ -14,6 +14,7 @@ from tests.sim.simulator.wire import Weather
 SEEDS = range(1, 1 + len(LastingKind))
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("seed_of_kind", SEEDS, ids=lambda seed: draw_lasting(seed).lasting.faults[0].kind.name)
 def test_the_cluster_goes_on_beside_each_kind_of_lasting_fault(seed_of_kind):
     drawn = draw_lasting(seed_of_kind, 10.0)

@@ -1,4 +1,4 @@
-"""The seed that kills each mutant of the simulation. The gate runs these seeds, and `make mutants` chooses them."""
+"""The seed that kills each mutant of the simulation. Pre-merge CI runs these seeds, and `make mutants` chooses them."""
 
 from pathlib import Path
 

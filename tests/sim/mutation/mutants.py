@@ -1021,7 +1021,7 @@ def _seeds_of_the_gate(mutant: Mutant) -> list[int]:
 
 
 def judge(mutant: Mutant) -> tuple[bool, str]:
-    """Return whether the gate detects `mutant`, and the verdict in words. Record the seed that kills it."""
+    """Return whether pre-merge CI detects `mutant`, and the verdict in words. Record the seed that kills it."""
     of_the_gate, others = _seeds_of_the_gate(mutant), ""
     for seed in (None,) if mutant.test else dict.fromkeys((*of_the_gate, *range(1, SEEDS + 1))):
         if (found := _in_a_new_process(_failure, MUTANTS.index(mutant), seed)) is None:
@@ -1051,7 +1051,7 @@ def main(names: list[str]) -> int:
             is_detected, verdict = judge(mutant)
             print(f"{mutant.name}: {verdict}", flush=True)
             results.append(is_detected)
-    print(f"the gate detects {sum(results)} of {len(results)} mutants")
+    print(f"pre-merge CI detects {sum(results)} of {len(results)} mutants")
     return 0 if results and all(results) else 1
 
 

@@ -2,7 +2,8 @@
 
 import pytest
 
-from tests.levels import ALL, piece_of
+from tests.declared_levels import declared_level
+from tests.levels import ALL
 from tests.sim.mutation import killing_seeds
 from tests.sim.mutation.mutants import DURATION_S, MUTANTS
 from tests.sim.run import run
@@ -16,8 +17,8 @@ def test_every_mutant_has_a_seed_or_a_test():
     assert SEEDS.keys() == {each.mutate.__name__ for each in MUTANTS if not each.test}, "run: make mutants"
 
 
-def test_the_gate_has_the_tests_that_kill_mutants():
-    assert [each.test for each in MUTANTS if each.test and piece_of(each.test).level == ALL] == []
+def test_pre_merge_ci_has_the_tests_that_kill_mutants():
+    assert [each.test for each in MUTANTS if each.test and declared_level(each.test) == ALL] == []
 
 
 @pytest.mark.parametrize(("draw", "killing_seed"), list(RUNS), ids=list(RUNS.values()))

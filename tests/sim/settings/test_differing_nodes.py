@@ -120,6 +120,7 @@ class Lab(TieredCluster):
         return found
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("role", ["follows", "leads", "is alone"])
 @pytest.mark.parametrize(("name", "value"), WRONG_VALUES)
 def test_one_wrong_value_does_no_harm(name, value, role, monkeypatch):

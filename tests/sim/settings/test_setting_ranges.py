@@ -29,6 +29,9 @@ from tests.sim.simulator.host import SimClock, SimRng
 from tests.sim.simulator.wire import Weather
 from tests.sim.simulator.world import World, _config, bootstrap
 
+pytestmark = pytest.mark.release
+
+
 KEYS = {"topic": TOPIC_KEYS, "group": GROUP_KEYS, "broker": BROKER_KEYS}
 TYPE_RANGES = {
     ConfigType.INT: (-INT_MAX - 1, INT_MAX),
@@ -248,7 +251,6 @@ SAMPLE = [case for case in CASES if case[0] == "topic"] + [case for case in CASE
 DELAYING = re.compile(r"max\.connection.*|.*\.delay\.ms|.*\.(commit|write)\.timeout\.ms")
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(("kind", "name", "value"), CASES if os.environ.get("BLUMFELD_ALL_SETTINGS") else SAMPLE)
 def test_a_setting_at_the_end_of_its_range_is_refused_by_name_or_does_no_harm(kind, name, value, caplog):
     logging.disable(logging.WARNING)

@@ -45,6 +45,7 @@ def test_a_restore_has_what_the_last_successful_backup_has_promised(seed, tmp_pa
     run(tmp_path, seed)
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("fault", FAULTS, ids=lambda fault: fault.name)
 def test_a_fault_that_is_planted_in_the_backup_is_found(fault, tmp_path):
     with fault.planted(), pytest.raises(AssertionError, match=r"^backup: "):

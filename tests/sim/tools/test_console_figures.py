@@ -196,6 +196,7 @@ def test_each_cell_is_right_or_marked_as_incomplete(seed, monkeypatch, capsys):
     assert run(seed, monkeypatch, capsys).exact_cells
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("bug", BUGS, ids=lambda bug: bug.name)
 def test_a_bug_that_is_planted_in_the_lists_is_found(bug, monkeypatch, capsys):
     with bug.planted(), pytest.raises(AssertionError, match=r"^console: "):

@@ -76,6 +76,7 @@ def test_a_replaced_version_is_logged_if_brokers_forget_producers_before_idle_co
     assert "may have replaced a version" in log.error.call_args.args[0]
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("fault", FAULTS, ids=lambda fault: fault.name)
 def test_a_fault_that_is_planted_in_the_registry_is_found(fault):
     with fault.planted(), pytest.raises(AssertionError, match=r"^registry: "):

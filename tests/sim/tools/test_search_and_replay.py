@@ -119,6 +119,7 @@ def test_a_search_is_complete_and_a_replay_sends_each_record_once(seed, monkeypa
     run(seed, monkeypatch)
 
 
+@pytest.mark.release
 def test_a_search_that_ends_at_an_empty_poll_is_found(monkeypatch):
     bug = Fault("early end", Scan.poll, "if self.cursor[partition] ==", "if not records or self.cursor[partition] ==")
     with bug.planted(), pytest.raises(AssertionError, match=r"^(search|replay): "):

@@ -1,4 +1,4 @@
-"""What a run of `make bench` measures, and what it keeps."""
+"""What a run of `make -C bench` measures, and what it keeps."""
 
 from contextlib import nullcontext
 from types import SimpleNamespace

@@ -1,4 +1,4 @@
-"""Tests that the tables and plots of `make bench` match the measurements."""
+"""Tests that the tables and plots of `make -C bench` match the measurements."""
 
 import re
 from pathlib import Path
