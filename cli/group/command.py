@@ -132,7 +132,7 @@ def config(name: str, changes: tuple[tuple[str, str], ...], resets: tuple[str, .
 
     \b
       blumfeld group config workers
-      blumfeld group config workers --set share.auto.offset.reset=earliest
+      blumfeld group config workers --set share.delivery.count.limit=10
     """
     from cli.group import run
 

@@ -159,7 +159,7 @@ def consume(
     if share is not None and (begin is not None or tail is not None or committed is not None):
         raise click.UsageError(
             "a share group decides where its members start and what they see -> blumfeld group config "
-            f"{shell_word(share)} --set share.auto.offset.reset=earliest --set share.isolation.level=read_committed"
+            f"{shell_word(share)} --set share.auto.offset.reset=latest --set share.isolation.level=read_uncommitted"
         )
     if begin is not None and tail is not None:
         raise click.UsageError("--from and --tail cannot be combined")

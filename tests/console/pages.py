@@ -17,3 +17,16 @@ def choose(page, menu, name):
 
 def stat(page, label):
     return page.locator(".stat", has=page.locator("dt", has_text=label)).locator("dd").first
+
+
+def dialog(page):
+    return page.get_by_role("dialog")
+
+
+def submit(page, name):
+    dialog(page).get_by_role("button", name=name, exact=True).click()
+
+
+def confirm(page, name, action):
+    page.get_by_label("Type the name").fill(name)
+    submit(page, action)

@@ -11,6 +11,7 @@ from client.admin.admin import ConfigResource, ResourceType
 from client.config import ProducerConfig, producer_config
 from client.network.client import Cluster
 from client.producer.accumulator import record_size
+from client.producer.closing import closing_soon
 from client.producer.producer import Producer
 from client.schemas.records.as_json import json_encoder
 from client.wording import count
@@ -224,7 +225,7 @@ async def _steps(session: Session, arguments: Arguments, interrupted: asyncio.Ev
         raise BadRequest(_in_page_terms(str(error))) from None
     records, is_last = 0, False
     # A topic that is deleted meanwhile is not created again.
-    async with Producer(settings, cluster=Cluster(config, auto_create=False)) as producer:
+    async with closing_soon(Producer(settings, cluster=Cluster(config, auto_create=False))) as producer:
 
         def progress() -> dict[str, Any]:
             return {"progress": f"read {count(records, 'record')}", "sent": producer.counters.acknowledged}

@@ -10,7 +10,7 @@ from client.admin.groups import GroupDescription, GroupListing
 from client.admin.health import offline_coordinators_warning
 from client.admin.transactions import OPEN_STATES
 from client.config import CONSUMER_KEYS
-from cluster.errors import KafkaError
+from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, format_uuid
 from cluster.metadata.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from tools.changes import transactions
@@ -87,7 +87,11 @@ async def describe_group(session: Session, arguments: Arguments) -> dict[str, An
     bound = {"lag_max": lag.total_max}
     if group.type == "share":
         config = await _group_config(admin, name)
-        return share_group_json(group, lag.progress, lag.left_out) | bound | {"config": config}
+        topic = (config or {}).get("errors.deadletterqueue.topic.name")
+        found = (await admin.describe_topics([topic]))[topic] if topic else None
+        is_missing = isinstance(found, KafkaError) and found.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+        delivery = {"config": config, "lacks_dead_letter_topic": is_missing}
+        return share_group_json(group, lag.progress, lag.left_out) | bound | delivery
     partitions = lag_json(LagView(group, lag.lags, {}))["partitions"]
     return group_json(group, lag.lags, lag.left_out) | bound | {"partitions": partitions}
 

@@ -8,7 +8,7 @@ and their entries in the ledger. All runs for one topic have the same transactio
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass, field
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from client.admin.admin import ConfigResource, ResourceType
 from client.config import CONSUMER_KEYS, PRODUCER_KEYS, Setting, consumer_config
@@ -19,6 +19,8 @@ from client.network.client import Cluster
 from client.network.current_leaders import confirm_leaders, describe_unconfirmed
 from client.network.metadata import TopicMetadata
 from client.offsets import OffsetAndMetadata
+from client.producer.closing import closing_soon
+from client.producer.copying_producer import CopyingProducer
 from client.producer.delivery import RecordMetadata
 from client.producer.producer import Producer
 from client.wording import count
@@ -68,8 +70,6 @@ _READING: Final[dict[str, Setting]] = {
 _WRITING: Final[dict[str, Setting]] = {
     "acks": "all",
     "enable.idempotence": True,
-    # A record may have fitted its topic only because it was compressed.
-    "compression.type": "gzip",
     "max.request.size": 100 * 2**20,
     "max.block.ms": 20_000,
     "transaction.timeout.ms": _TRANSACTION_TIMEOUT_MS,
@@ -157,6 +157,11 @@ async def open_replay(
         third = await stack.enter_async_context(Consumer(originals, cluster=originals_cluster))
         readers = _Readers(source, ledger, third, cluster, originals_cluster)
         yield Replay(admin, readers, cluster.metadata.cluster_id, writing, decoding, choice, topics)
+
+
+def _new_producer(config: Mapping[str, Setting]) -> Producer[Any, Any]:
+    """A record may have fitted its topic only because it was compressed."""
+    return CopyingProducer(config)
 
 
 class Replay:
@@ -290,8 +295,8 @@ class Replay:
             try:
                 if self._denial is None:
                     await create_ledger(self._admin)
-                    producer = Producer({**self._writing, "transactional.id": transactional_id})
-                    await end_other_runs(await stack.enter_async_context(producer))
+                    producer = _new_producer({**self._writing, "transactional.id": transactional_id})
+                    await end_other_runs(await stack.enter_async_context(closing_soon(producer)))
             except KafkaError as error:
                 self._do_without_ledger(error)
             steps = self._send_plainly(self._denial, edit) if self._denial else self._send_with_entries(producer, edit)
@@ -334,7 +339,7 @@ class Replay:
         """Send as 0.8.0 did, for users who have only the rights for that. A redrive commits its offsets to a group."""
         if self.plan.blocked or not await self._commit_redriven(self._starts):
             raise denial
-        async with Producer(self._writing) as producer:
+        async with closing_soon(_new_producer(self._writing)) as producer:
             async for items in self._read(self._surveyed):
                 async for batch in self._batches(items, edit, self._surveyed):
                     for written in () if self._lacks_original_rights else await write(producer, batch):

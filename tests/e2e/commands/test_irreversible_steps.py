@@ -1,8 +1,10 @@
 """A command that deletes, moves or switches acts only on what the user has named, and every name must match something.
 
-Each such command gets a misspelt name, a comma list, and no address while two clusters run.
+Each such command gets a misspelt name, a comma list, and no address while two clusters run. Each of its options also
+gets an empty and a repeated value and one that matches nothing, and each variable names the other cluster.
 """
 
+import json
 import os
 import re
 import shlex
@@ -189,6 +191,69 @@ def test_no_command_chooses_between_two_running_clusters(clusters):
         if not step.is_offline:
             done = clusters.run(step.line.format(*step.names))
             assert (done.exit_code, "--dir" in done.stderr) == (2, True), (step.line, done.output)
+    assert clusters.state() == before
+
+
+def command_of(line):
+    command, words = main, line.split()
+    while isinstance(command, click.Group):
+        command = command.get_command(click.Context(command), words.pop(0))
+    return command
+
+
+#: The options that name something new, or change only how a command works. Every other option selects something.
+NOT_SELECTING = {
+    *("--timeout", "-X", "--throttle", "--format", "--replicas", "--partitions", "--pipe", "--metrics", "--node"),
+    *("--from-setting", "--set", "--config"),
+}
+
+
+def lines_with_each_option(step):
+    """Yield the step with valid names and one more option, which must keep it from changing anything."""
+    line = step.line.format(*step.names)
+    for option in command_of(line).params:
+        if not isinstance(option, click.Option) or option.is_flag or set(option.opts) & {"--dir", *line.split()}:
+            continue
+        name = max(option.opts, key=len)
+        yield f"{line} {name} ''"
+        if not option.multiple:
+            yield f"{line} {name} 1 {name} 2"
+        # One more resource or principal widens a filter, and a pattern that excludes nothing is harmless.
+        is_wider = line.startswith(("acl", "mirror", "backup")) and "host" not in name
+        if not is_wider and not set(option.opts) & NOT_SELECTING and "registry" not in name:
+            yield f"{line} {name} {'4711' if isinstance(option.type, click.IntRange) else 'matches-nothing'}"
+
+
+def test_an_empty_a_repeated_or_an_unmatched_option_changes_nothing(clusters):
+    before = clusters.state()
+    for step in (each for each in STEPS if not each.is_offline):
+        for line in lines_with_each_option(step):
+            done = clusters.run(line, clusters.own)
+            assert isinstance(done.exception, SystemExit | None), line
+            assert done.exit_code != 0 or "sent 0 records" in done.output, (line, done.output)
+    assert clusters.state() == before
+
+
+def test_no_change_follows_a_variable_that_names_another_cluster_than_the_file(clusters, monkeypatch):
+    before = clusters.state()
+    monkeypatch.setenv("KAFKA_BOOTSTRAP_SERVERS", f"127.0.0.1:{clusters.port}")
+    for line in (each.line.format(*each.names) for each in STEPS):
+        if any(each.name == "settings_file" for each in command_of(line).params) and not re.search(
+            "^backup|--dry", line
+        ):
+            done = clusters.run(f"{line} -F {clusters.own / 'client.properties'}")
+            assert done.exit_code == 2, (line, done.output)
+            assert "KAFKA_BOOTSTRAP_SERVERS" in done.stderr or line.startswith("restore"), (line, done.output)
+    assert clusters.state() == before
+
+
+def test_no_schema_change_follows_a_variable_that_names_another_registry_than_the_brokers(clusters, monkeypatch):
+    before = clusters.state()
+    own = json.loads((clusters.own / "cluster.json").read_text())
+    monkeypatch.setenv("SCHEMA_REGISTRY_URL", own["schema_registry_url"])
+    for line in ("schema delete a-value", "schema level a-value --set NONE", "schema register b-value a.avsc"):
+        done = clusters.run(f"{line} -b 127.0.0.1:{clusters.port}")
+        assert (done.exit_code, "SCHEMA_REGISTRY_URL" in done.stderr) == (2, True), done.output
     assert clusters.state() == before
 
 

@@ -198,7 +198,11 @@ def test_the_console_sends_only_what_its_preview_has_shown(lab):
     plan = scan(console, "replay/preview", topic="dlq.shown")
     headers = {"__connect.errors.topic": "shown", "__connect.errors.exception.message": "odd 3"}
     console.post("records/send", topic="dlq.shown", value="later", headers=headers)
-    request = {"topic": "dlq.shown", "ends": plan["ends"], "kinds": [["shown", "odd #"]]}
+    request = {
+        "topic": "dlq.shown",
+        "ends": plan["ends"],
+        "kinds": [it["kind"] for it in plan["groups"] if it["error"] == "odd #"],
+    }
     assert "created again" in console.post("replay/send", 400, **request, topic_id="other")["error"]
     assert scan(console, "replay/send", **request, topic_id=plan["topic_id"])["sent"] == 1
     assert values(cluster, "shown") == [b"1"]

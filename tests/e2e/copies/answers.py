@@ -29,7 +29,7 @@ SETTINGS = {
 #: The arguments with which each command is asked.
 QUESTIONS = {
     "consume": [
-        *(f"{topic} --until end --json {option}" for topic in TOPICS for option in ("", "--committed")),
+        *(f"{topic} --until end --json {option}" for topic in TOPICS for option in ("", "--uncommitted")),
         "users --latest --csv",
         "orders --count-by cents",
     ],

@@ -335,7 +335,7 @@ def test_groups_that_the_source_may_hide_stop_the_switch_unless_they_are_named_o
 
 
 @pytest.mark.parametrize("hidden", ["*", "payroll"])
-def test_a_mirror_warns_if_acls_may_hide_topics(guarded, new, hidden):
+def test_a_mirror_warns_and_does_not_switch_if_acls_may_hide_topics(guarded, new, hidden):
     def warns(*options):
         return "topics may be missing" in command(guarded, new, "--dry-run", *options).output
 
@@ -349,6 +349,8 @@ def test_a_mirror_warns_if_acls_may_hide_topics(guarded, new, hidden):
     guarded.admin.create_acls(acls)
     wait_for(lambda: warns() or None, "the warning")
     assert not warns("--topic", "open")
+    switch = command(guarded, new, "--switch")
+    assert (switch.exit_code, "topics may be missing" in switch.output) == (1, True), switch.output
 
 
 def test_replays_that_the_user_may_not_read_leave_the_copied_records_in_doubt(guarded, new):

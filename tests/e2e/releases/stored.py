@@ -58,10 +58,10 @@ def append(cluster, topic, value):
 def check_records(cluster, expected):
     with Admin(bootstrap_servers=cluster.bootstrap) as admin:
         assert {topic.name for topic in admin.list_topics()} == {*expected, "_schemas"}
-    assert {topic: read(cluster, topic) for topic in expected} == expected
+    assert {topic: read(cluster, topic, "--uncommitted") for topic in expected} == expected
     for topic, records in expected.items():
         if (committed := [each for each in records if "aborted" not in each]) != records:
-            assert read(cluster, topic, "--committed") == committed
+            assert read(cluster, topic) == committed
     # The command fails if the broker reports missing or corrupt records.
     run_command(cluster, "cluster", "status")
 

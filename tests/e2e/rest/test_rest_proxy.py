@@ -360,6 +360,16 @@ def test_nothing_of_a_response_that_was_not_sent_is_committed(proxy):
     assert proxy.read(proxy.instance(topic, topic)) == ["second"]
 
 
+def test_deleting_an_instance_does_not_commit_a_response_that_may_have_been_lost(proxy):
+    topic = proxy.topic()
+    uri = proxy.instance(topic, topic)
+    for value in ("confirmed by the next read", "last"):
+        proxy.write(topic, [value])
+        assert proxy.read(uri) == [value]
+    proxy.call("DELETE", uri)
+    assert proxy.read(proxy.instance(topic, topic)) == ["last"]
+
+
 def assigned(proxy, topic, **settings):
     uri = proxy.instance(topic, **settings)
     proxy.call("POST", f"{uri}/assignments", {"partitions": [{"topic": topic, "partition": 0}]})
@@ -417,6 +427,7 @@ def test_a_commit_that_is_held_up_keeps_back_no_record_and_is_not_lost(proxy):
     finally:
         blumfeld("node", "resume", "1", *where)
     blumfeld("cluster", "status", "--wait", "--timeout", "60s", *where)
+    proxy.call("GET", f"{uri}/records?timeout=0")
     proxy.call("DELETE", uri)
     assert proxy.committed(proxy.instance(topic), topic) == [2]
 

@@ -1,11 +1,13 @@
 """Tests for `blumfeld produce`."""
 
+import zlib
 from pathlib import Path
 
 import confluent_kafka
 import pytest
 
 from cli.records import deleted_topics
+from client.producer.partitioner import partition_for_key
 from cluster.errors import ErrorCode
 from cluster.records.batch import parse_header
 from cluster.records.compression import CompressionType
@@ -125,10 +127,11 @@ def test_deleting_the_topic_ends_the_command(fake: FakeCluster, run: Run, monkey
     assert "orders was deleted while in use" in result.stderr
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-8"])
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-8", "cp1250"])
 def test_input_lines_are_the_same_in_every_supported_encoding(fake: FakeCluster, run: Run, encoding: str) -> None:
     fake.add_topic("orders")
-    run("produce", "orders", given="Zürich\r\nđ\n".encode(encoding))
+    options = () if encoding.startswith("utf-8") else ("--encoding", encoding)
+    run("produce", "orders", *options, given="Zürich\r\nđ\n".encode(encoding))
     assert fake.topics["orders"].logs[0].records() == [(None, "Zürich".encode()), (None, "đ".encode())]
 
 
@@ -154,7 +157,10 @@ def test_a_partitioner_puts_keys_where_librdkafka_does(fake, run, name):
     assert {key: number for number, log in enumerate(topic.logs) for key, _ in log.records()} == expected
 
 
-@pytest.mark.parametrize("choice", [(), ("-p", "0"), ("-X", "partitioner=murmur2_random")])
-def test_cat_says_that_it_hashes_keys_unlike_kcat_unless_the_user_chooses(fake, run, choice):
-    fake.add_topic("t", 3)
-    assert ("consistent_random" in run("cat", "-P", "-t", "t", "-K:", *choice, given="k:v\n").stderr) == (not choice)
+@pytest.mark.parametrize("partitioner", [None, "murmur2_random"])
+def test_cat_hashes_keys_like_kcat_unless_the_user_chooses(fake, run, partitioner):
+    logs, keys = fake.add_topic("t", 3).logs, [b"%d" % number for number in range(20)]
+    options = ("-X", f"partitioner={partitioner}") if partitioner else ()
+    run("cat", "-P", "-t", "t", "-K:", *options, given=b"".join(key + b":v\n" for key in keys))
+    expected = {key: partition_for_key(key, 3) if partitioner else zlib.crc32(key) % 3 for key in keys}
+    assert {key: number for number in range(3) for key, _ in logs[number].records()} == expected

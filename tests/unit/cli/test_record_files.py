@@ -78,12 +78,12 @@ def test_the_commands_keep_every_part_of_a_record(fake, run):
     ("options", "text"),
     [
         ("csv --json-column n", "\ufeffid,n\r\né,1.10\r\n,\r\n"),
-        ("csv --json-column n", "id\tn\t\né\t1.10\t".encode("utf-16")),
+        ("csv --json-column n --encoding utf-16", "id\tn\t\né\t1.10\t".encode("utf-16")),
         ("csv --json-column n --encoding cp1252", b'sep=;\nid;n\n"\xe9";1.10\n'),
         ("csv --json-column n --skip-lines 1", "Orders, May\n\nid;n\né;1.10\n"),
         ("csv --json-column n", 'id, n\né, "1.10"\n'),
         ("json-values", '\n{"id":"é","n":1.10}\r\n\r\n'),
-        ("json-values", '[\r\n {\r\n  "id":"é",\r\n  "n":1.10\r\n }\r\n]'.encode("utf-16")),
+        ("json-values --encoding utf-16", '[\r\n {\r\n  "id":"é",\r\n  "n":1.10\r\n }\r\n]'.encode("utf-16")),
     ],
 )
 def test_files_load_as_people_save_them(fake, run, options, text):
@@ -310,21 +310,81 @@ def test_packed_input_is_refused_unless_lines_are_asked_for(fake, run, tmp_path,
     assert run("produce", "t", "--file", name, "--format", "lines", given=data).exit_code == 0
 
 
-def test_an_export_loads_back_from_a_file_and_other_ways_of_loading_it_warn(fake, run, tmp_path):
+def test_an_export_loads_back_from_a_file_and_other_ways_of_loading_it_are_refused_or_warn(fake, run, tmp_path):
     source, copy, _ = (fake.add_topic(name).logs[0] for name in ("source", "copy", "other"))
     run("produce", "source", "-k", ":", "--tombstones", given="a:1\nb:\n")
     for style in ("json", "csv"):
         (tmp_path / f"a.{style}").write_text(run("consume", "source", "--until", "end", f"--{style}").stdout)
     run("produce", "copy", "--file", str(tmp_path / "a.json"))
     assert copy.records() == source.records() == [(b"a", b"1"), (b"b", None)]
-    assert "choose the format json" in run("produce", "other", given=(tmp_path / "a.json").read_text()).stderr
+    piped = run("produce", "other", given=(tmp_path / "a.json").read_text())
+    assert (piped.exit_code, "use --format json" in piped.stderr) == (1, True)
     assert "export JSON" in run("produce", "other", "--file", str(tmp_path / "a.csv")).stderr
 
 
-def test_the_flawed_lines_of_a_file_of_json_lines_are_counted(fake, run, tmp_path):
-    fake.add_topic("t")
-    (tmp_path / "a.jsonl").write_text('{"a": 1}\n{"a":\n2}\n')
-    assert "not JSON are sent as they are: 2 lines" in run("produce", "t", "--file", str(tmp_path / "a.jsonl")).stderr
+EXPORTED = [
+    {"topic": "a", "partition": 0, "offset": 0, "timestamp": 1, "key": "k", "value": "v", "headers": []},
+    {"topic": "a", "partition": 0, "offset": 1, "timestamp": 1, "key": "gone", "value": None, "headers": []},
+]
+
+
+def exported(without=(), **style):
+    records = ({name: value for name, value in each.items() if name not in without} for each in EXPORTED)
+    return "".join(json.dumps(each, **style) + "\n" for each in records)
+
+
+@pytest.mark.parametrize("name", ["a.json", "a.jsonl", "a.txt"])
+@pytest.mark.parametrize(
+    "text",
+    [exported(indent=2), exported(sort_keys=True), exported(["timestamp"]), json.dumps(EXPORTED, indent=2)],
+    ids=["indented", "sorted", "without timestamps", "array"],
+)
+def test_an_export_keeps_its_keys_and_tombstones_after_jq(fake, run, tmp_path, name, text):
+    log = fake.add_topic("t").logs[0]
+    (tmp_path / name).write_text(text)
+    assert run("produce", "t", "--file", str(tmp_path / name)).exit_code == 0
+    assert log.records() == [(b"k", b"v"), (b"gone", None)]
+
+
+@pytest.mark.parametrize(
+    ("name", "content", "message"),
+    [
+        ("a.csv", b"Orders of March\nid;name\n1;Anna\n", "line 2: the header has one column"),
+        ("a.tsv", b"Orders\nof March\nid\tname\n", "line 3: the header has one column"),
+        ("a.csv", b"id;name\n1;Anna\n2;J\xfcrgen\n", "a.csv: line 3: the text has another encoding"),
+        ("a.csv", "id;name\n1;Anna\n".encode("utf-16"), "a.csv: line 1: the text has another encoding"),
+        ("a.txt", "one\ntwo\n".encode("utf-16"), "a.txt: line 1: the text has another encoding"),
+        ("a.txt", b"one\rtwo\r", "a carriage return alone"),
+        ("a.jsonl", b'{"a": 1}\n"J\xfcrgen"\n', "a.jsonl: line 2: the text has another encoding"),
+        ("a.jsonl", b'{"a": 1}\n# a comment\n', "line 2: '# a comment' is not a JSON document"),
+        ("a.json", exported(["topic", "offset"]).encode(), "looks like an export"),
+    ],
+    ids=range(9),
+)
+def test_a_file_that_does_not_fit_its_guessed_format_sends_nothing(fake, run, tmp_path, name, content, message):
+    log = fake.add_topic("t").logs[0]
+    (tmp_path / name).write_bytes(content)
+    result = run("produce", "t", "--file", str(tmp_path / name))
+    assert (result.exit_code, message in result.stderr, log.records()) == (1, True, []), result.stderr
+
+
+@pytest.mark.parametrize(
+    ("name", "content", "options", "values"),
+    [
+        ("a.jsonl", b"[1, 2]\n\n[3]\n\n", "", [b"[1, 2]", b"[3]"]),
+        ("a.jsonl", b'{"key": "a", "value": 1}', "", [b'{"key": "a", "value": 1}']),
+        ("a.jsonl", b'"J\xfcrgen"\n', "--encoding cp1252", ['"Jürgen"'.encode()]),
+        ("a.jsonl", b"# \xfc\n", "--format lines", [b"# \xfc"]),
+        ("a.csv", b'note\n"a;b"\n', "", [b'{"note":"a;b"}']),
+        ("a.csv", b"note\na;b\n", "--delimiter ,", [b'{"note":"a;b"}']),
+    ],
+    ids=range(6),
+)
+def test_the_refusals_leave_a_way_to_load_every_file(fake, run, tmp_path, name, content, options, values):
+    log = fake.add_topic("t").logs[0]
+    (tmp_path / name).write_bytes(content)
+    assert run("produce", "t", "--file", str(tmp_path / name), *options.split()).exit_code == 0
+    assert [value for _, value in log.records()] == values
 
 
 @pytest.mark.parametrize(

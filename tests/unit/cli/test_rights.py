@@ -172,7 +172,7 @@ def test_added_acls_match_kafka_acls_and_are_removed_by_the_same_options(
     added = run("acl", "add", *options.split())
     assert added.exit_code == 0, added.output
     assert fake.rights.acls == {*entries, other}
-    options = options.replace("--idempotent", "--cluster").replace("--resource-pattern-type prefixed", "")
+    options = options.replace("--idempotent", "--cluster").replace("type prefixed", "type any")
     trial = run("acl", "remove", *options.split(), "--dry-run")
     assert trial.output.endswith("would be removed\n")
     assert fake.rights.acls == {*entries, other}

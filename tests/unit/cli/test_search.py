@@ -204,7 +204,7 @@ def write(log, batches):
 @given(
     st.tuples(*[st.lists(BATCHES, max_size=4)] * len(PLACES)),
     st.lists(st.sampled_from(list(FILTERS)), min_size=1, max_size=2),
-    st.sampled_from(["--json", "--committed", "--latest"]),
+    st.sampled_from(["--json", "--uncommitted", "--committed", "--latest"]),
     st.integers(1, 30),
     st.sampled_from([2, 5000]),
 )
@@ -212,18 +212,18 @@ def test_a_search_finds_and_counts_what_a_plain_loop_does(fake, run, monkeypatch
     monkeypatch.setattr(run_consume, "_RECORDS_MAX", poll)
     fake.topics.clear()
     topics, expected, read, offsets = {"a": fake.add_topic("a", 2), "b": fake.add_topic("b")}, [], 0, 0
-    committed = Counter()
+    counts = Counter()
     for (name, number), batches in zip(PLACES, logs, strict=True):
         written = write(log := topics[name].logs[number], batches)
-        visible = [each for each in written if each[0] < until and (mode == "--json" or each[3] != "aborted")]
+        visible = [each for each in written if each[0] < until and (mode == "--uncommitted" or each[3] != "aborted")]
         read, offsets = read + len(visible), offsets + min(until, log.end)
         if mode == "--latest":
             newest = {each[1]: each for each in visible}
             visible = [each for key, each in newest.items() if key is not None and each[2] is not None]
-        for offset, key, value, kind in visible:
+        for offset, key, value, _ in visible:
             if all(FILTERS[each](key, value or {}) for each in filters):
                 expected.append((name, number, offset, key))
-                committed[name] += kind != "aborted"
+                counts[name] += 1
     options = ["a", "b", "--until", str(until), mode, "--json", *(word for each in filters for word in each)]
     options += ["-X", "fetch.max.wait.ms=5"]
 
@@ -235,4 +235,4 @@ def test_a_search_finds_and_counts_what_a_plain_loop_does(fake, run, monkeypatch
     assert f"read {read} record" in result.stderr
     assert f"skipped {offsets - read} offset" in result.stderr if offsets > read else "skipped" not in result.stderr
     lines = map(json.loads, run("consume", *options, "--count-by", "@.topic").stdout.splitlines())
-    assert {each["value"]: each["count"] for each in lines} == +committed
+    assert {each["value"]: each["count"] for each in lines} == counts

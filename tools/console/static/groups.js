@@ -137,15 +137,21 @@ function rebalancesCard(causes) {
 }
 
 /** The settings that decide when a share group gives a record up, and where the record goes then. */
-function deliveryCard(config) {
+function deliveryCard({ config, lacks_dead_letter_topic: isMissing }) {
   if (!config) return card("Delivery", null, empty("Settings unknown", "They need DESCRIBE_CONFIGS on the group."));
   const deadLetters = config["errors.deadletterqueue.topic.name"];
   const settings = {
     "Lock duration": format.duration(Number(config["share.record.lock.duration.ms"])),
     "Delivery limit": config["share.delivery.count.limit"] ?? "–",
-    "Dead-letter topic": deadLetters
-      ? [link("topics", deadLetters), " · ", h("a", { href: tabAddress(deadLetters, "dead-letters", {}) }, "by error")]
-      : "none",
+    "Dead-letter topic": !deadLetters
+      ? "none: given-up records are dropped"
+      : isMissing
+        ? `${deadLetters} (does not exist yet)`
+        : [
+            link("topics", deadLetters),
+            " · ",
+            h("a", { href: tabAddress(deadLetters, "dead-letters", {}) }, "by error"),
+          ],
     "Start in a new partition": config["share.auto.offset.reset"],
   };
   const rows = Object.entries(settings).map(([label, value]) => [label, label, value]);
@@ -266,7 +272,7 @@ export function groupPage({ show, guard, signal }, name) {
             group.partitions.length ? offsets : empty("No offsets", "The group has committed nothing yet."),
           ),
         ),
-        h("aside", isShare ? deliveryCard(group.config) : rebalancesCard(group.why)),
+        h("aside", isShare ? deliveryCard(group) : rebalancesCard(group.why)),
       ),
     );
   }

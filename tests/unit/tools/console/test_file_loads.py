@@ -44,12 +44,23 @@ def run(path, data, size=2**19, prepare=lambda fake: None, topic="t", **argument
     ("data", "arguments", "records"),
     [
         (CSV.encode("utf-8-sig"), {"name": "a.CSV", "key_field": "id", "json_column": "id"}, RECORDS),
-        (CSV.encode("utf-16"), {"format": "csv", "key_field": "id", "json_column": "id"}, RECORDS),
+        (
+            CSV.encode("utf-16"),
+            {"format": "csv", "encoding": "utf-16", "key_field": "id", "json_column": "id"},
+            RECORDS,
+        ),
         (b"\n".join(value for _, value in RECORDS), {"name": "a.jsonl", "key_field": "id"}, RECORDS),
         (b'{"data": [1, "x"]}', {"name": "a.json", "array": "data"}, [(None, b"1"), (None, b'"x"')]),
         (b'{"key": "k", "value": null}', {"format": "json"}, [(b"k", None)]),
-        (b"\xff\x00\r\n\nlast", {"name": "a.txt"}, [(None, b"\xff\x00"), (None, b""), (None, b"last")]),
+        (b"\xff\x00\r\n\nlast", {"format": "lines"}, [(None, b"\xff\x00"), (None, b""), (None, b"last")]),
         (b"", {"name": "a.csv"}, []),
+        (
+            f"Orders, May\n{CSV}".encode("cp1252"),
+            {"name": "a.csv", "key_field": "id", "json_column": "id"}
+            | {"encoding": "cp1252", "skip_lines": "1", "delimiter": ";"},
+            RECORDS,
+        ),
+        (b"1\n\n \r\n", {"name": "a.jsonl"}, [(None, b"1")]),
         (EXPORT, {"name": "a.jsonl", "head": base64.b64encode(EXPORT).decode()}, [(b"k", None)]),
     ],
 )
@@ -67,9 +78,14 @@ def test_a_check_shows_the_format_and_the_first_record_and_sends_nothing():
     ("data", "arguments", "message"),
     [
         (b"id,city\n7,Bonn\n8\n", {"name": "a.csv"}, "line 3: the header has 2 columns"),
-        (b"id\nK\xf6ln\n", {"name": "a.csv"}, "utf-16-le (the options are those of blumfeld produce)"),
+        (b"id\nK\xf6ln\n", {"name": "a.csv"}, "a.csv: line 2: the text has another encoding"),
+        (b"Orders\nid;city\n", {"name": "a.csv"}, "see Title lines and Delimiter"),
+        (b"1\nK\xf6ln\n", {"name": "a.jsonl"}, "a.jsonl: line 2: the text has another encoding"),
+        (b'1\n{"a": 1,}\n', {"name": "a.jsonl"}, "is not a JSON document"),
+        (b"1\r2\r", {"name": "a.txt"}, "a carriage return alone"),
+        (b"a", {"encoding": "base64"}, "is not an encoding"),
         (b'{"id": 7}\n{"di": 8}', {"name": "a.json", "key_field": "id"}, "line 2: there is no field id"),
-        (b'{"data": [' + b"1," * 4000, {"name": "a.json"}, "such as --array data"),
+        (b'{"data": [' + b"1," * 4000, {"name": "a.json"}, "such as the array's path data"),
         (b"a\n" + b"b" * 1001 + b"\n", {}, "line 2: the record is larger than max.request.size=1000"),
         (b"a\n" + b"b" * 9000, {}, "line 2: the record is larger"),
         (b"a", {"key_field": "id"}, "a key field needs the format json-values or csv"),
@@ -83,19 +99,21 @@ def test_a_check_names_what_is_wrong(data, arguments, message):
     assert message in run("file/check", data, 2000, **arguments)[0]
 
 
+def test_a_check_warns_that_blank_lines_of_a_text_file_are_records():
+    notes = run("file/check", b"1\n\n \r\n", 3, name="a.txt")[0]["notes"]
+    assert notes == ["each blank line becomes a record: 2 lines, from line 2 on"]
+
+
 @pytest.mark.parametrize(
-    ("data", "notes"),
+    ("configs", "message"),
     [
-        ('1\r\n"Köln"\r\n'.encode(), []),
-        (b"1\n\n \r\n", ["each blank line becomes a record: 2 lines, from line 2 on"]),
-        (b"1\nK\xf6ln\n", ["bytes that are not UTF-8 text are sent as they are: 1 line, from line 2 on"]),
-        (b"1\x00", ["bytes that are not UTF-8 text are sent as they are: 1 line, from line 1 on"]),
-        (b'1\n{"a": 1,}\nNaN\n', ["lines that are not JSON are sent as they are: 2 lines, from line 2 on"]),
-        (b"1\r2\r", ["a carriage return alone does not end a record: 1 line, from line 1 on"]),
+        ({"cleanup.policy": "compact"}, "line 1: the topic is compacted, and the record has no key"),
+        ({"max.message.bytes": "500"}, "line 2: the record is larger than the topic's max.message.bytes=500"),
     ],
 )
-def test_a_check_warns_of_lines_that_are_probably_not_meant_as_records(data, notes):
-    assert run("file/check", data, 3, name="a.jsonl")[0]["notes"] == notes
+def test_a_check_refuses_what_the_topic_would_refuse(configs, message):
+    result, _ = run("file/check", b"a\n" + b"b" * 600, prepare=lambda fake: fake.topics["t"].configs.update(configs))
+    assert message in result
 
 
 def test_a_load_that_a_broker_refuses_does_not_pass_for_the_start_of_the_file():

@@ -128,3 +128,24 @@ def test_a_large_failover_is_read_whole_or_marked_as_a_gap(changes, first):
         return monitor.timeline.events
 
     assert asyncio.run(read())[0].title == first
+
+
+def test_an_outage_has_events_and_a_decision_that_waited_for_the_quorum_is_dated_at_its_end():
+    timeline = Timeline()
+    timeline.add_decisions([decision(1, "orders", "orders was created")])
+    for time_ms in range(100_000, 400_000, 1000):
+        timeline.note_quorum(time_ms, is_lost=True)
+    timeline.note_quorum(400_000, is_lost=False)
+    timeline.add_decisions(departure(100_300, "is fenced", 3))
+    assert [(each.time_ms, each.title) for each in timeline.events if each.source is Source.OBSERVATION] == [
+        (100_000, "the controllers have lost their quorum, so no leader can change"),
+        (400_000, "the controllers have a quorum again, after 300 s"),
+    ]
+    assert [each.time_ms for each in timeline.incidents] == [400_000]
+
+
+def test_an_election_is_no_outage():
+    timeline = Timeline()
+    for time_ms, is_lost in ((1000, True), (2000, True), (3000, False)):
+        timeline.note_quorum(time_ms, is_lost=is_lost)
+    assert timeline.events == []

@@ -6,10 +6,11 @@ from types import SimpleNamespace
 import pytest
 
 from client.consumer.record_reader import ConsumerRecord
+from cluster.ids import TopicPartition
 from tools.files.documents import JsonSplitter
 from tools.files.input_records import exported_record
 from tools.replay import plan
-from tools.replay.dead_letters import dead_letter_of
+from tools.replay.dead_letters import DeadLetter, dead_letter_of
 
 
 def record(prefix="", **headers):
@@ -80,3 +81,17 @@ def test_a_plan_has_a_limited_number_of_groups_and_counts_every_record(monkeypat
         for destination in ("jobs", "dlq", "__offsets", f"forged-{number}"):
             made.add(record(), plan.Kind(destination, f"error {number}"), is_sent=number == 0)
     assert (len(made.groups), made.sendable, made.blocked) == (7, 99, 297)
+
+
+@pytest.mark.parametrize(
+    ("error", "pattern"),
+    [
+        ("HTTP 503 for order 17", "HTTP 503 for order #"),
+        ("404 Client Error: /orders/404", "404 Client Error: /orders/#"),
+        ("[Errno 111] Connection refused", "[Errno 111] Connection refused"),
+        ("no answer after 1030ms, or 1.5s", "no answer after #ms, or #s"),
+        ("error 2026-01-05: utf8 in s3", "error #-#-#: utf8 in s3"),
+    ],
+)
+def test_a_pattern_keeps_the_codes_of_an_error_and_hides_its_other_numbers(error, pattern):
+    assert DeadLetter(TopicPartition("jobs", 0), 0, error, None, ()).error_pattern == pattern

@@ -59,7 +59,9 @@ class World:
         for size in sizes or self.rng.choices([1, 50, 2 * LIMIT_BYTES], [3, 3, 1], k=3):
             self.written += 1
             headers = (("__dlq.errors.topic", b"jobs"), ("__dlq.errors.group", b"workers"))
-            self.log.append(build_batch([NewRecord(b"%d" % self.written, b"v" * size, 1, headers)]))
+            self.log.append(
+                build_batch([NewRecord(b"%d" % self.written, random.Random(size).randbytes(size), 1, headers)])
+            )
 
     def lose_end(self, kept=None):
         kept = self.rng.randint(self.log.start, self.log.end) if kept is None else kept

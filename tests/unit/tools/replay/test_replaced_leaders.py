@@ -57,7 +57,7 @@ def test_newer_dead_letters_sendings_and_originals_are_seen(capsys):
 
     run(scenario)
     lines = capsys.readouterr().out.splitlines()
-    assert lines[1].split() == ["1", "1", "jobs"]
+    assert lines[1].split() == ["1", "1", "jobs", "workers"]
     assert "- original" in lines
 
 
