@@ -16,23 +16,25 @@ async def _take_turn(site, consumer, accepted, confirmed):
     known = confirmed.copy()
     records = [await site.call(anext(consumer))] if site.chance(0.3) else await site.call(consumer.poll(500))
     for record in records:
-        assert record.value not in known, "a confirmed record has come again"
+        # A cut link can delay an earlier delivery until its lock has expired, and another worker has finished it.
+        is_new = record.value not in known or record.delivery_count < known[record.value]
+        assert is_new, "a confirmed record has come again"
         with suppress(WorkFailed), record:
             await asyncio.sleep(0.02 * site.chance(0.3))
             if record.delivery_count < 3 and site.chance(0.05):
                 raise WorkFailed
-            accepted.add(record.value)
+            accepted[record.value] = record.delivery_count
 
 
 async def _work(site, handled, confirmed):
     while True:
-        accepted = set()
+        accepted = {}
         async with site.client(ShareConsumer, **site.draw(_SETTINGS)) as consumer:
             consumer.subscribe("in")
             while not site.chance(0.02):
                 try:
                     await _take_turn(site, consumer, accepted, confirmed)
-                    handled |= accepted
+                    handled.update(accepted)
                     if site.chance(0.3):
                         await site.call(consumer.commit())
                         confirmed |= accepted
@@ -42,7 +44,7 @@ async def _work(site, handled, confirmed):
 
 async def queue_workers(site):
     site.start_cluster()
-    source, handled, confirmed = await Source(site).create(), set(), set()
+    source, handled, confirmed = await Source(site).create(), set(), {}
     async with site.client(Admin) as admin:
         await admin.alter_share_group_offsets("queue", dict.fromkeys(source.partitions, 0))
     for _ in range(site.rng.randint(1, 2)):

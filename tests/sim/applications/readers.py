@@ -75,13 +75,16 @@ class Member(RebalanceListener):
                     await asyncio.sleep(2 if site.chance(0.01) else self.work_s)
                 if site.chance(0.02):
                     raise WorkFailed
+                if self.is_protected and site.chance(0.1):
+                    break
                 self.group.handled.add(record.value)
                 if self.marks:
                     consumer.store_offsets(record)
                 if site.chance(0.05):
                     consumer.commit_async()
-            if site.chance(0.2):
-                await self.commit_or_leave(records)
+            else:
+                if site.chance(0.2):
+                    await self.commit_or_leave(records)
 
     async def commit_or_leave(self, records):
         site, consumer = self.site, self.consumer

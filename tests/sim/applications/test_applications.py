@@ -13,7 +13,8 @@ IS_ALL = os.environ.get(LEVEL_VARIABLE) == ALL
 #: In seed 7992, a cluster behind a mapped port is created again while a consumer looks for its coordinator.
 #: In seed 8974, a commit in a deleted topic ends after the consumer has found its start in the new topic.
 #: In seed 22558, a member is removed from its group before it has looked up its committed offset.
-SEEDS = [*range(400 if IS_ALL else 40), 7992, 8974, 22558]
+#: In seed 30161, a share group's fetch response arrives after its locks have expired.
+SEEDS = [*range(400 if IS_ALL else 40), 7992, 8974, 22558, 30161]
 
 
 #: The seeds that call `Consumer.run`, beyond those above.
