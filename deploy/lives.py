@@ -84,7 +84,8 @@ class Run:
         assert self._topic_id in ("", seen["id"]), f"the topic is lost after {label}"
         assert all(set(self._kept) <= set(each) for each in seen["records"]), f"records are lost after {label}: {seen}"
         self._seen_id = seen["id"]
-        return self._image != "blumfeld" or seen["defaults"] == ([1, 1] if self._is_edited else [2, 4])
+        default_min_isr = 2 if self._life.shape == "combined" else 1
+        return self._image != "blumfeld" or seen["defaults"] == ([default_min_isr, 1] if self._is_edited else [2, 4])
 
     def _cure(self) -> bool:
         """Do what the log of a container asks for since its last start. Return whether there was anything."""

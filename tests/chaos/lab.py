@@ -328,8 +328,6 @@ def _properties(node: LocalNode) -> dict[str, str]:
         "blumfeld.node.port": str(NODE_PORT),
         "controller.quorum.voters": ",".join(f"{other}@{address(other)}:{CONTROLLER_PORT}" for other in NODES),
         "log.dir": str(node.directory / "data"),
-        "default.replication.factor": "3",
-        "min.insync.replicas": "2",
         "offsets.topic.replication.factor": "3",
         "broker.session.timeout.ms": "2000",
         # Short enough that a stalled follower leaves the ISR during a test.

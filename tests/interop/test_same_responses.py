@@ -15,6 +15,7 @@ from tests.interop.apache_kafka import running_kafka
 from tests.interop.core_scenarios import SCENARIOS
 from tests.interop.same_requests import Recorder, differences
 from tests.interop.twin_settings import SETTINGS
+from tests.kafka_suite.node_launcher import KAFKAS_DEFAULTS
 
 #: A pattern for the scenario, request and response field -> the reason for the difference.
 KNOWN_DIFFERENCES = {
@@ -60,7 +61,7 @@ def two_clusters(directory: Path) -> Iterator[tuple[Recorder, Recorder]]:
     kafka_settings = {**share_scenarios.SETTINGS, "log.initial.task.delay.ms": "3600000"}
     with (
         running_kafka(directory / "kafka", kafka_settings) as theirs,
-        running_cluster(directory / "ours", nodes=1, settings=SETTINGS) as ours,
+        running_cluster(directory / "ours", nodes=1, settings=SETTINGS | KAFKAS_DEFAULTS["broker"]) as ours,
     ):
         yield Recorder(ours.bootstrap), Recorder(theirs["PLAINTEXT"])
 

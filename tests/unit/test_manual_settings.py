@@ -33,3 +33,10 @@ def test_an_example_is_valid(example, tmp_path):
     errors, lines = check_settings(read_settings(None if variables else file, (), variables))
     assert not errors
     assert not [line for line in lines if "is not a known key" in line]
+
+
+def test_each_limit_of_the_guarantees_names_its_cause():
+    page = (DOCS / "guarantees.md").read_text()
+    rows = [line.strip("|").split(" | ") for line in page.partition("## What is not guaranteed")[2].splitlines()[6:]]
+    assert rows
+    assert [row for row in rows if len(row) != 3 or not row[2].strip()] == []

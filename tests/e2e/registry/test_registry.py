@@ -185,7 +185,7 @@ def test_no_id_is_used_again_after_the_topic_was_deleted(restarts):
             if restarts:
                 process.kill()
             with Admin(bootstrap_servers=cluster.bootstrap_servers) as admin:
-                admin.delete_topic("_schemas")
+                assert not any(admin.delete_topics(["_schemas"]).values())
             if restarts:
                 process, url = stack.enter_context(registry(cluster.bootstrap_servers))
         assert ids == [1, 1001, 2001]
