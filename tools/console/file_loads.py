@@ -4,14 +4,13 @@ import asyncio
 import base64
 import re
 from collections.abc import Callable, Coroutine, Iterator
-from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
 from client.admin.admin import ConfigResource, ResourceType
 from client.config import ProducerConfig, producer_config
 from client.network.client import Cluster
 from client.producer.accumulator import record_size
-from client.producer.closing import closing_soon
+from client.producer.closing import close_quietly, closing_soon, flush_quietly
 from client.producer.producer import Producer
 from client.schemas.records.as_json import json_encoder
 from client.wording import count
@@ -244,8 +243,7 @@ async def _steps(session: Session, arguments: Arguments, interrupted: asyncio.Ev
             try:
                 is_taken = await _unless(interrupted, take(reader.batches(_base64(step, "piece"), is_last=is_last)))
             except (BadLine, KafkaError) as error:
-                with suppress(KafkaError):
-                    await producer.flush()
+                await flush_quietly(producer)
                 raise BadRequest(_describe(session, error, file_name, producer.counters.acknowledged)) from None
             if not is_taken:
                 notes = await _abandon(session, producer)
@@ -274,8 +272,7 @@ async def _unless(interrupted: asyncio.Event, work: Coroutine[Any, Any, None]) -
 async def _abandon(session: Session, producer: Producer) -> list[str]:
     """Close the producer after a short wait, and return notes on the records that are not acknowledged."""
     trouble = producer.trouble
-    with suppress(KafkaError):
-        await producer.close(timeout_ms=_INTERRUPTED_FLUSH_MS)
+    await close_quietly(producer, _INTERRUPTED_FLUSH_MS)
     if not producer.counters.failed:
         return []
     cause = "" if trouble is None else f": {session.format_error(trouble)}"

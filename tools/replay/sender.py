@@ -6,12 +6,12 @@ record has a transaction of its own unless its destination is known to take such
 
 import asyncio
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from typing import Final, NamedTuple
 
 from client.consumer.record_reader import ConsumerRecord
 from client.errors import AbortableError, ClientError
 from client.producer.accumulator import record_size
+from client.producer.closing import flush_quietly
 from client.producer.delivery import RecordMetadata
 from client.producer.producer import Producer
 from cluster.errors import ErrorCode, KafkaError
@@ -155,8 +155,7 @@ async def write(producer: Producer, records: Sequence[Outgoing]) -> list[RecordM
     except KafkaError as error:
         raise _cause(error) from None
     # Each delivery has its own error.
-    with suppress(KafkaError):
-        await producer.flush()
+    await flush_quietly(producer)
     written, errors = [], []
     for delivery in deliveries:
         try:

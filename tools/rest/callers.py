@@ -5,7 +5,7 @@ import hmac
 import secrets
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from dataclasses import replace
 from typing import Final
 
@@ -13,8 +13,8 @@ from client.admin.admin import Admin
 from client.config import Setting, client_config, producer_config
 from client.consumer.consumer import Consumer
 from client.network.client import Cluster
+from client.producer.closing import close_quietly
 from client.producer.producer import Producer
-from cluster.errors import KafkaError
 from cluster.wire.messages.metadata import MetadataRequest
 from tools.http.logins import NO_LOGIN, REMEMBERED_MS, WRONG_LOGIN, LoginQueue, log_in, read_basic
 from tools.registry_target import RegistryTarget
@@ -64,8 +64,7 @@ class Caller:
 
     async def close(self) -> None:
         # Each request has reported its own failed records.
-        with suppress(KafkaError):
-            await self.producer.close(timeout_ms=0)
+        await close_quietly(self.producer, 0)
         await self.admin.close()
 
 
