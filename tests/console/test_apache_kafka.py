@@ -153,4 +153,5 @@ def test_the_dead_letters_of_connect_are_grouped_and_sent_back(kafka, url, page,
     button(page, "Send 1 record back").click()
     submit(page, "Send")
     expect(page.locator("#toast")).to_have_text("Sent 1 record back")
-    assert [value for _, value in read_all(kafka, "events", 1)[0]] == [b'{"id": 1}', b"not JSON", b"not JSON"]
+    events = blumfeld("consume", "events", "--until", "end", "-b", kafka).stdout
+    assert events.splitlines() == ['{"id": 1}', "not JSON", "not JSON"]

@@ -14,7 +14,7 @@ from cluster.ids import TopicPartition
 from testkit.local.free_ports import free_ports
 from tests.console.pages import button, choose, confirm, dialog, expect, stat, submit
 from tests.e2e.commands.consoles import standalone_console
-from tests.e2e.harness import blumfeld, read_all, wait_for
+from tests.e2e.harness import blumfeld, wait_for
 
 BILL = {"type": "record", "name": "Bill", "fields": [{"name": "cents", "type": "long"}]}
 
@@ -173,7 +173,11 @@ def test_without_its_registry_a_topic_is_not_exported_counted_or_written(lab, pa
         choose(page, "More", "Export")
         expect(page.locator(".notice.bad")).to_contain_text("cannot be decoded")
         expect(page.locator(".notice.bad")).to_contain_text(down[1].removeprefix("http://"))
-        assert "cannot be decoded" in console.post("records/count", 400, topic="unreadable", path="cents")["error"]
+        choose(page, "More", "Count by")
+        dialog(page).get_by_role("textbox").fill("cents")
+        with page.expect_response("**/api/records/count") as counted:
+            submit(page, "Count")
+        assert "cannot be decoded" in counted.value.json()["error"]
         assert "has a schema is unknown" in console.post("records/send", 400, topic="unreadable", value="{}")["error"]
     for options in (("--csv", "-e", "--from", "beginning"), ("--count-by", "cents"), ("--json", "--until", "end")):
         failed = command(lab, "consume", "unreadable", *options, *down, check=False)
@@ -281,7 +285,7 @@ def test_dead_letters_are_chosen_by_their_exact_error_and_their_group(lab, page)
     button(page, "Send 1 record back").click()
     submit(page, "Send")
     expect(page.locator("#toast")).to_have_text("Sent 1 record back")
-    assert [value for _, value in read_all(cluster.bootstrap, "work", 1)[0]] == [b"b HTTP 503"]
+    assert command(lab, "consume", "work", "--until", "end").stdout == "b HTTP 503\n"
 
 
 def test_a_verdict_ends_with_an_edit_and_a_subject_returns_to_the_default_level(lab, page):

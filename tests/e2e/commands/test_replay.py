@@ -88,7 +88,7 @@ def test_a_filtered_run_hides_no_other_dead_letter_and_a_second_run_repeats_none
     ]
     misspelled = command("replay", "dlq.jobs", "--where", "@.headers.tarce != 1", "--send")
     assert (misspelled.returncode, "nothing is sent" in misspelled.stderr) == (2, True)
-    assert "no dead letter has this error and origin" in command("replay", "dlq.jobs", "--origin", "jbos").stderr
+    assert "no dead letter has this error, origin and group" in command("replay", "dlq.jobs", "--origin", "jbos").stderr
     assert values(cluster, "jobs", 1) == []
 
     assert command("replay", "dlq.jobs", "--error", "odd", "--send").stdout.endswith("sent 2 records\n")

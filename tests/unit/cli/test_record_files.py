@@ -358,8 +358,9 @@ def test_an_export_keeps_its_keys_and_tombstones_after_jq(fake, run, tmp_path, n
         ("a.jsonl", b'{"a": 1}\n"J\xfcrgen"\n', "a.jsonl: line 2: the text has another encoding"),
         ("a.jsonl", b'{"a": 1}\n# a comment\n', "line 2: '# a comment' is not a JSON document"),
         ("a.json", exported(["topic", "offset"]).encode(), "looks like an export"),
+        ("a.json", b'1 "%s"' % (b"x" * 2**20), "larger than max.request.size"),
     ],
-    ids=range(9),
+    ids=range(10),
 )
 def test_a_file_that_does_not_fit_its_guessed_format_sends_nothing(fake, run, tmp_path, name, content, message):
     log = fake.add_topic("t").logs[0]
