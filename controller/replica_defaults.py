@@ -86,6 +86,8 @@ class ReplicaDefaults:
             len(image.brokers) >= SAFE_REPLICA_COUNT
             and image.cluster_value(MIN_INSYNC_REPLICAS) == "1"
             and not self._is_set_by_user(image)
+            # Whether the key follows the brokers' files is settled when the first of them enters service.
+            and (FILE_DEFAULTS in image.configs[_CLUSTER] or not _values_of_brokers(image))
         )
         applies = must_raise or self._is_raised(image)
         resources = [
@@ -95,7 +97,7 @@ class ReplicaDefaults:
         ]
         if must_raise:
             change = _set(MIN_INSYNC_REPLICAS, str(SAFE_MIN_ISR))
-            if MIN_INSYNC_REPLICAS in image.cluster_value(FILE_DEFAULTS).split(","):
+            if MIN_INSYNC_REPLICAS in image.cluster_value(FILE_DEFAULTS).split(",") and _values_of_brokers(image):
                 # A key that is set no longer follows the brokers' files. One that is removed takes the stamp's value.
                 change = _UNSET
             changes = (change, _set(MIN_ISR_SOURCE, _BY_DEFAULT))
@@ -128,12 +130,17 @@ class ReplicaDefaults:
         return values == (_BY_DEFAULT, str(SAFE_MIN_ISR)) and not self._is_set_by_user(image)
 
     def _is_set_by_user(self, image: MetadataImage) -> bool:
-        of_brokers = (each for broker in image.brokers.values() if broker.setup for each in broker.setup.defaults)
         return (
             self._min_isr is not None
             or image.cluster_value(MIN_ISR_SOURCE) == _BY_CLIENT
-            or any(each.key == MIN_INSYNC_REPLICAS and each.value for each in of_brokers)
+            or any(_values_of_brokers(image))
         )
+
+
+def _values_of_brokers(image: MetadataImage) -> list[str | None]:
+    """Return the value of each broker whose file the cluster follows. None is for a file without the key."""
+    defaults = (each for broker in image.brokers.values() if broker.setup for each in broker.setup.defaults)
+    return [each.value for each in defaults if each.key == MIN_INSYNC_REPLICAS]
 
 
 def _topics_of(image: MetadataImage, command: Command) -> Iterable[str]:

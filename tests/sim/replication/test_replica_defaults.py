@@ -93,6 +93,21 @@ def test_the_default_follows_a_topics_replicas_until_the_user_sets_a_value():
     Site(seed=2).run(story)
 
 
+def test_a_value_that_follows_the_files_of_containers_stays_raised_and_continues_to_follow_them():
+    async def story(site):
+        await site.down({3: "stop"})
+        site.up(3)
+        await site.until(lambda: site.image.brokers[3].active)
+        assert site.image.cluster_value(MIN_ISR) == "2"
+        await site.down({3: "stop"})
+        site.edit_file(3, {MIN_ISR: "1"})
+        site.up(3)
+        await site.until(lambda: site.image.brokers[3].active)
+        assert await create(site, "t") == (3, 1)
+
+    Site(seed=2, settings={"blumfeld.cluster.defaults": MIN_ISR}).run(story)
+
+
 def test_the_users_replication_factor_applies():
     async def story(site):
         assert await create(site, "t") == (2, 1)

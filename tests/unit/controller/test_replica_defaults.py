@@ -32,9 +32,9 @@ def test_existing_topics_with_two_replicas_keep_their_value():
     assert changes(defaults().next_change(image, DEFAULT_TOPIC)) == {"two": "01", "": "2"}
 
 
-def test_a_value_that_follows_the_brokers_files_continues_to_follow_them():
+def test_the_value_is_set_if_no_broker_passes_its_file_on_any_more():
     image = image_with({}, **{"blumfeld.defaults.from.files": MIN_ISR})
-    assert changes(defaults().next_change(image, DEFAULT_TOPIC)) == {"": None}
+    assert changes(defaults().next_change(image, DEFAULT_TOPIC)) == {"": "2"}
 
 
 def test_the_value_of_the_controllers_file_stays():
