@@ -50,7 +50,8 @@ async def _dead_letter_topic(target: Target, group_id: str) -> str | None:
         if entry.source is ConfigSource.DEFAULT:
             found = (await admin.describe_topics([entry.value]))[entry.value]
             if isinstance(found, KafkaError) and found.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-                # This fails for a misspelt group.
-                await admin.list_share_group_offsets(group_id)
+                if not await admin.list_share_group_offsets(group_id):
+                    cure = "blumfeld group list"
+                    raise CommandFailed(f"no share group {one_line(group_id)} has read a topic -> see {cure}")
                 return None
     return entry.value
