@@ -159,8 +159,8 @@ def test_a_batch_that_is_too_large_for_its_topic_is_split(cluster, config, mode)
         futures = [producer.send(mode, value) for value in sent[:250]]
         oversized = producer.send(mode, bytes(2000)) if mode == "oversized" else None
         futures += [producer.send(mode, value) for value in sent[250:]]
+        assert oversized is None or "MESSAGE_TOO_LARGE" in str(oversized.exception(30))
     assert [each.result(0).offset for each in futures] == list(range(500))
-    assert oversized is None or "MESSAGE_TOO_LARGE" in str(oversized.exception(0))
     assert values(cluster.read(mode)) == sent
 
 

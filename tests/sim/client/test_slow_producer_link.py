@@ -3,6 +3,7 @@
 import pytest
 
 from client import Producer
+from client.producer.closing import flush_quietly
 from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.sim.applications.site import Site
 from tests.sim.simulator.wire import End
@@ -21,7 +22,7 @@ def write_over_a_link_that_slows_down(monkeypatch, settings, timeout_ms, bytes_p
         for _ in range(count):
             values.append(b"%05d" % len(values) * 200)
             await producer.send("orders", values[-1], partition=len(values) % partition_count)
-        await producer.flush()
+        await flush_quietly(producer)
 
     async def program():
         # Requests for metadata wait behind the batches on the same connection.
