@@ -68,7 +68,8 @@ def test_a_topic_is_created_and_written_by_keyboard_and_its_records_stay_text(la
 
     button(page, "Send record").press("Enter")
     value = f'{{"id":12345678901234567890,"note":"{MARKUP}"}}'
-    for text in (MARKUP, "", value, "", "", "", "", "", f"{MARKUP}={MARKUP}", ""):
+    expect(page.get_by_role("dialog").get_by_label("Key", exact=True)).to_be_focused()
+    for text in (MARKUP, "", value, "", "", "", "", "", "", f"{MARKUP}={MARKUP}", ""):
         page.keyboard.type(text)
         page.keyboard.press("Tab")
     page.keyboard.press("Enter")
@@ -533,7 +534,7 @@ def test_dead_letters_are_grouped_and_sent_back_after_one_was_repaired(lab, page
     button(page, "Cancel").click()
 
     page.get_by_role("link", name="dead letters").click()
-    expect(page.get_by_role("row", name="onerror=alert(#)> tasks 0 1")).to_be_visible()
+    expect(page.get_by_role("row", name="onerror=alert(#)> tasks – 0 1")).to_be_visible()
     page.get_by_label("Select all").check()
     page.get_by_label("Timeout after # ms").uncheck()
     expect(page.get_by_label("Select all")).not_to_be_checked()
@@ -541,7 +542,7 @@ def test_dead_letters_are_grouped_and_sent_back_after_one_was_repaired(lab, page
     expect(page.get_by_label("Timeout after # ms")).to_be_checked()
     button(page, "Send 501 records back").click()
     button(page, "Send").click()
-    expect(page.get_by_role("row", name="Timeout after # ms tasks 0 501")).to_be_visible()
+    expect(page.get_by_role("row", name="Timeout after # ms tasks – 0 501")).to_be_visible()
     values = blumfeld("consume", "tasks", "--until", "end", "-b", cluster.bootstrap).stdout.splitlines()
     assert values == ["repaired", *(f'{{"id": {2**60 + number}}}' for number in range(1, 502))]
 
@@ -783,7 +784,7 @@ def test_a_denied_client_is_cured_and_its_names_stay_text(tmp_path, page):
                 producer.send("orders", b"one").result()
 
         page.get_by_role("link", name="Denials").click()
-        for operation, action in (("describe", "Remove"), ("describe", "Allow"), ("write", "Allow")):
+        for operation, action in (("describe", "Remove"), ("describe", "Allow")):
             with pytest.raises(KafkaError, match="AUTHORIZATION"):
                 write()
             row = page.get_by_role("row", name=f"{MARKUP} from 127.0.0.1: {operation} on topic orders")

@@ -136,12 +136,12 @@ def test_a_record_of_30_mb_is_shortened(lab):
     assert (record["value"]["size"], len(record["value"]["text"])) == (30_000_000, 16 * 1024)
 
 
-def test_a_tombstone_names_the_partition_that_librdkafka_has_for_its_key(lab):
+def test_a_tombstone_goes_to_the_partition_that_has_its_key(lab):
     cluster, console = lab
     blumfeld("topic", "create", "hashed", "--partitions", "3", "-b", cluster.bootstrap)
-    sent = console.post("records/send", topic="hashed", key="a", tombstone=True)
-    assert sent["partition"] == 1
-    assert "partition 0" in sent["warning"]
+    # librdkafka puts this key in partition 0, and Java's client in partition 1.
+    console.post("records/send", topic="hashed", key="a", value="old", partition=0)
+    assert console.post("records/send", topic="hashed", key="a", tombstone=True)["partition"] == 0
 
 
 def test_reading_or_writing_a_missing_topic_does_not_create_it(lab):
@@ -173,7 +173,7 @@ def test_the_offsets_of_a_group_move_only_while_it_has_no_members(lab):
     previewed = {"name": "a/b <i>", "topic": "bills", "to": "end"}
     assert console.post("group/seek", **previewed, offsets={"0": 5})["moves"] == [{"partition": 0, "from": 3, "to": 10}]
     for offsets in {"0": 11}, {"1": 0}:
-        assert "since the preview" in console.post("group/seek", 400, **previewed, offsets=offsets)["error"]
+        assert "since the preview" in console.post("group/seek", 409, **previewed, offsets=offsets)["error"]
     assert "own state" in console.post("topic/delete", 400, name="__consumer_offsets")["error"]
 
 

@@ -68,15 +68,16 @@ def test_quotas_take_units_and_a_null_name_is_the_default(console):
 
 
 def test_a_setting_of_one_broker_overrides_that_of_all_brokers(console):
-    def retention():
-        entry = next(each for each in console.get("broker/settings")["configs"] if each["name"] == "log.retention.ms")
+    def roll_time():
+        entry = next(each for each in console.get("broker/settings")["configs"] if each["name"] == "log.roll.ms")
         return entry["value"], entry["source"]
 
-    console.post("broker/configure", configs={"log.retention.ms": "2d"})
-    console.post("broker/configure", broker=1, configs={"log.retention.ms": "1d"})
-    eventually(retention, ("86400000", "DYNAMIC_BROKER"))
-    console.post("broker/configure", broker=1, configs={"log.retention.ms": None})
-    eventually(retention, ("172800000", "DYNAMIC_DEFAULT_BROKER"))
+    console.post("broker/configure", configs={"log.roll.ms": "2d"})
+    console.post("broker/configure", broker=1, configs={"log.roll.ms": "1d"})
+    eventually(roll_time, ("86400000", "DYNAMIC_BROKER"))
+    console.post("broker/configure", broker=1, configs={"log.roll.ms": None})
+    eventually(roll_time, ("172800000", "DYNAMIC_DEFAULT_BROKER"))
+    console.post("broker/configure", 400, broker=1, configs={"log.retention.ms": "1d"})
     console.post("broker/configure", 400, configs={"node.id": "7"})
     assert console.request("GET", "/api/broker/settings?broker=9")[0] == 400
 

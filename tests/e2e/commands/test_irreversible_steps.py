@@ -70,7 +70,7 @@ STEPS = [
     Step("cluster give-up-history --yes"),
     Step("cluster balance"),
     Step("cluster reset --yes"),
-    Step("cluster config --set log.retention.ms=1 --broker {}", NODES),
+    Step("cluster config --set log.roll.ms=1 --broker {}", NODES),
     Step("quorum remove {}", NODES),
     Step("feature update {} 0 --downgrade", ("group.version", "group.verson", "group.version,share.version")),
     Step("node remove {}", NODES),
