@@ -81,6 +81,7 @@ def pytest_addoption(parser: "pytest.Parser") -> None:
     )
     parser.addini("blumfeld_settings", "KEY=VALUE lines for the server.properties of all test clusters", "linelist")
     parser.addini("blumfeld_secure", "Give all test clusters TLS, authentication and ACLs", "bool", default=False)
+    parser.addini("blumfeld_file", "A file of `blumfeld apply`, whose declared state all test clusters get")
 
 
 def pytest_configure(config: "pytest.Config") -> None:
@@ -182,7 +183,9 @@ def _run_cluster(config: "pytest.Config", spec: _ClusterSpec) -> Iterator["Clust
 
     run = _runs[config]
     settings = run.project_settings | spec.settings
-    with local_cluster(spec.nodes, settings=settings, faults=spec.faults, secure=spec.secure) as cluster:
+    name = config.getini("blumfeld_file")
+    file = (config.inipath.parent if config.inipath else config.rootpath) / name if name else None
+    with local_cluster(spec.nodes, settings=settings, faults=spec.faults, secure=spec.secure, file=file) as cluster:
         # pytest hides the standard error of a test that passes.
         for warning in ignored_settings(cluster._require_local().local):
             _warn(warning)

@@ -7,10 +7,11 @@ import click
 
 _READING: Final = frozenset(
     {"backup", "check", "denials", "describe", "diff", "doctor", "explain", "hanging", "lag", "list", "show", "status"}
-    | {"wait", "watch"}
+    | {"export", "wait", "watch"}
 )
 #: The commands that change something only with certain parameters.
 _CHANGING_IF: Final[dict[str, Callable[[Mapping[str, Any]], object]]] = {
+    "apply": lambda given: not given["check"],
     "cat": lambda given: not (given["consume_mode"] or given["list_mode"] or given["query_mode"]),
     "config": lambda given: given.get("changes") or given.get("removals") or given.get("resets"),
     "console": lambda given: not given["read_only"],

@@ -50,6 +50,8 @@ _SECTIONS = {
         "rest-proxy": "Serve records over HTTP for any cluster.",
     },
     "Administration": {
+        "apply": "Give a cluster the topics, permissions and schemas of a file.",
+        "export": "Write such a file from a cluster.",
         "cluster": "Check a cluster's health; configure, balance its brokers.",
         "quorum": "Show the controllers; add and remove voters while the cluster runs.",
         "feature": "List features of a cluster; raise and lower their levels.",
@@ -75,6 +77,7 @@ _MODULES = {
     **dict.fromkeys(("demo", "up", "down", "logs", "node", "serve", "config", "completion"), "cli.nodes.commands"),
     **{name: f"cli.records.{name}" for name in ("produce", "consume", "replay", "cat")},
     **dict.fromkeys(("restore", "store"), "cli.backup.command"),
+    "export": "cli.apply.command",
     "fault-proxy": "cli.fault.command",
     "rest-proxy": "cli.rest_proxy.command",
 }

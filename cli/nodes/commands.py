@@ -5,6 +5,7 @@ import sys
 import time
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -153,6 +154,7 @@ def keys(words: tuple[str, ...]) -> None:
     help="Port of the first node; the others use the next ports, and controllers add 100.  [default: 19092]",
 )
 @click.option("--set", "assignments", multiple=True, metavar="KEY=VALUE", help=SET_HELP)
+@click.option("--file", type=PATH, help="Apply this file, as `blumfeld apply` does; its services only with --secure.")
 @click.option("--tls", is_flag=True, help="Use mutual TLS between nodes, with certificates generated for this cluster.")
 @click.option(
     "--secure",
@@ -188,6 +190,7 @@ def up(
     directory: Path | None,
     port: int | None,
     assignments: tuple[str, ...],
+    file: Path | None,
     tls: bool,
     secure: bool,
     tiered: bool,
@@ -214,6 +217,12 @@ def up(
     """
     from testkit.local.up import run_up
 
+    prepare = None
+    if file is not None:
+        from cli.apply.run import read_file
+        from testkit.local.declared import apply_to_local
+
+        prepare = partial(apply_to_local, declared=read_file(file))
     with reporting_errors("the cluster cannot start"):
         sys.exit(
             run_up(
@@ -233,6 +242,7 @@ def up(
                 with_registry=not no_registry,
                 rest_proxy_port=rest_proxy_port,
                 with_rest_proxy=not no_rest_proxy,
+                prepare=prepare,
                 write=click.echo,
             )
         )

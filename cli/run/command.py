@@ -17,6 +17,7 @@ from cli.options import parse_duration
 
 if TYPE_CHECKING:
     from cli.run.with_cluster import Security
+    from testkit.temporary.declared_state import DeclaredState
 
 
 class _ClusterStartFailed(click.ClickException):
@@ -32,6 +33,11 @@ class _ClusterStartFailed(click.ClickException):
     "--port", type=click.IntRange(1, 65000), help="For a COMMAND with a fixed address: the port of the first node."
 )
 @click.option("--registry-port", type=click.IntRange(1, 65535), help="The same for the schema registry.")
+@click.option(
+    "--file",
+    type=click.Path(dir_okay=False, path_type=Path),
+    help="Apply this file first. A --user is then one of its services.",
+)
 @click.option("--faults", is_flag=True, help=FAULTS_HELP)
 @click.option("--secure", is_flag=True, help="Require TLS, authentication and ACLs. COMMAND gets an administrator.")
 @click.option("--user", metavar="NAME", help="With --secure: give COMMAND a new user instead, with these permissions:")
@@ -129,6 +135,7 @@ def run(
     assignments: tuple[str, ...],
     port: int | None,
     registry_port: int | None,
+    file: Path | None,
     faults: bool,
     secure: bool,
     user: str | None,
@@ -172,6 +179,12 @@ def run(
         raise click.UsageError("--chaos chooses its own faults -> omit --faults")
     if port and faults:
         raise click.UsageError("the proxy of --faults chooses its own ports -> omit --port")
+    if file is not None and chaos:
+        raise click.UsageError("--chaos creates the topics of each scenario itself -> omit --file")
+    if file is not None and (stray := [each for each in _given_options() if each.name in permissions]):
+        raise click.UsageError(
+            f"with --file, the user has the permissions that the file declares -> omit {stray[0].opts[0]}"
+        )
     security = _security(user, permissions, mutual_tls=mutual_tls) if secure else None
     if shutil.which(command[0]) is None:
         click.echo(f"blumfeld run: there is no command {command[0]}", err=True)
@@ -179,19 +192,37 @@ def run(
     try:
         with reporting_errors("the cluster cannot start"):
             settings = parse_assignments(assignments)
+            declared = None if file is None else _declared_state(file, user)
             if chaos:
                 sys.exit(
                     _run_chaos(nodes, settings, command=command, port=port, registry_port=registry_port, **options)
                 )
             sys.exit(
                 run_with_cluster(
-                    command, nodes, settings, faults=faults, security=security, port=port, registry_port=registry_port
+                    command,
+                    nodes,
+                    settings,
+                    faults=faults,
+                    security=security,
+                    port=port,
+                    registry_port=registry_port,
+                    declared=declared,
                 )
             )
     except click.UsageError:
         raise
     except click.ClickException as error:
         raise _ClusterStartFailed(error.message) from None
+
+
+def _declared_state(file: Path, user: str | None) -> "DeclaredState":
+    """Raises ClusterError, before any node starts."""
+    from testkit.temporary.declared_state import DeclaredState
+
+    declared = DeclaredState(file)
+    if user is not None:
+        declared.password_of(user)
+    return declared
 
 
 def _security(user: str | None, names: dict[str, tuple[str, ...]], *, mutual_tls: bool) -> "Security":

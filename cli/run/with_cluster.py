@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from testkit.temporary.cluster_handle import ClusterHandle, helper_cluster, variables_for
 
 if TYPE_CHECKING:
+    from testkit.temporary.declared_state import DeclaredState
     from testkit.temporary.secured import SecuredCluster
     from tools.test_support.users import Permissions
 
@@ -39,6 +40,7 @@ def run_with_cluster(
     security: Security | None = None,
     port: int | None = None,
     registry_port: int | None = None,
+    declared: "DeclaredState | None" = None,
 ) -> int:
     """Run `command` and return its exit code, using the shell's convention for signals. Raises ClusterError,
     OSError.
@@ -49,8 +51,10 @@ def run_with_cluster(
             nodes, settings, faults=faults, secure=security is not None, port=port, registry_port=registry_port
         ) as cluster:
             secured, variables = None, variables_for(cluster.client_servers, cluster)
+            if declared is not None:
+                declared.apply(cluster.local)
             if security is not None:
-                secured, variables = _log_in(cluster, security)
+                secured, variables = _log_in(cluster, security, declared)
             signals.defer()
             process = subprocess.Popen(command, env={**os.environ, **variables})
             signals.forward_to(process)
@@ -64,15 +68,20 @@ def run_with_cluster(
     return _SIGNAL_EXIT_BASE - code if code < 0 else code
 
 
-def _log_in(cluster: ClusterHandle, security: Security) -> "tuple[SecuredCluster, dict[str, str]]":
+def _log_in(
+    cluster: ClusterHandle, security: Security, declared: "DeclaredState | None"
+) -> "tuple[SecuredCluster, dict[str, str]]":
     """Create the command's user, and return its variables."""
     # Imported late, to keep the start of a plain cluster fast.
     from testkit.temporary.secured import SecuredCluster
 
-    secured = SecuredCluster(cluster)
+    secured = SecuredCluster(cluster, declared)
     if security.user is None:
         return secured, secured.administrator.environment
-    user = secured.create_user(security.user, security.permissions, mutual_tls=security.mutual_tls)
+    if declared is None:
+        user = secured.create_user(security.user, security.permissions, mutual_tls=security.mutual_tls)
+    else:
+        user = secured.service(security.user, mutual_tls=security.mutual_tls)
     return secured, user.environment
 
 

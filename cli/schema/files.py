@@ -10,11 +10,10 @@ from urllib.parse import unquote
 
 import click
 
-from client.schemas.format import IMPORTS_MAX, TEXT_BYTES_MAX, InvalidSchema, links
+from client.schemas.format import IMPORTS_MAX, TEXT_BYTES_MAX, TYPE_BY_SUFFIX, InvalidSchema, links
 from client.schemas.json_text import read_json
 from client.schemas.registry import SchemaText
 
-_TYPE_BY_SUFFIX: Final = {".avsc": "AVRO", ".avro": "AVRO", ".proto": "PROTOBUF", ".json": "JSON"}
 _SEARCHED_FILES: Final = {"AVRO": ("*.avsc", "*.json"), "JSON": ("*.json",)}
 _CHAIN_MAX: Final = 100
 
@@ -29,7 +28,7 @@ class SchemaFile(NamedTuple):
 
 def read_schema(file: IO[bytes], schema_type: str | None) -> SchemaText:
     name = str(getattr(file, "name", "the input"))
-    chosen = schema_type or _TYPE_BY_SUFFIX.get(Path(name).suffix.lower())
+    chosen = schema_type or TYPE_BY_SUFFIX.get(Path(name).suffix.lower())
     if chosen is None:
         raise click.UsageError(f"the format of {name} is unknown: pass --type avro, protobuf or json")
     data = file.read(TEXT_BYTES_MAX + 1)

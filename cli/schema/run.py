@@ -42,8 +42,14 @@ _CONCURRENT_REQUESTS: Final = 4
 @contextmanager
 def connected(registry: RegistryTarget) -> Iterator[SchemaRegistry]:
     """Yield the client, and turn its errors into those of a command."""
-    try:
+    with registry_errors():
         yield registry.open()
+
+
+@contextmanager
+def registry_errors() -> Iterator[None]:
+    try:
+        yield
     except ConfigError as error:
         raise click.UsageError(str(error)) from None
     except SchemaRegistryError as error:

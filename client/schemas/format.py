@@ -4,16 +4,18 @@ A format is a pure function from text to a `Schema`. A format never opens a file
 a schema imports is passed in as text.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from importlib import import_module
 from types import ModuleType
-from typing import NamedTuple, Protocol, Self
+from typing import NamedTuple, Protocol, Self, TypeVar
 
 #: The values of `schemaType` in the registry's API.
 SCHEMA_TYPES = ("JSON", "PROTOBUF", "AVRO")
 #: The compatibility levels.
 LEVELS = ("NONE", "BACKWARD", "FORWARD", "FULL", "BACKWARD_TRANSITIVE", "FORWARD_TRANSITIVE", "FULL_TRANSITIVE")
+#: The format of a schema's file.
+TYPE_BY_SUFFIX = {".avsc": "AVRO", ".avro": "AVRO", ".proto": "PROTOBUF", ".json": "JSON"}
 _PACKAGES = {"AVRO": "avro", "PROTOBUF": "protobuf", "JSON": "json_schema"}
 
 #: The size of one schema's text in UTF-8.
@@ -25,6 +27,8 @@ IMPORTS_MAX = 1_000
 IMPORTED_BYTES_MAX = 8_000_000
 #: A compatibility check reports no more than this.
 INCOMPATIBILITIES_MAX = 100
+
+T = TypeVar("T")
 
 
 class InvalidSchema(ValueError):
@@ -105,6 +109,23 @@ def parse(schema_type: str, text: str, imports: Mapping[str, str] | None = None,
         raise InvalidSchema(f"the schema is larger than {TEXT_BYTES_MAX:,} bytes: move types into referenced schemas")
     schema: Schema = _module(schema_type).parse(text, imports or {}, strict=strict)
     return schema
+
+
+def compared_versions(level: str, earlier: Sequence[T]) -> Sequence[T]:
+    """Return those of a subject's versions with which a new one must be compatible, newest first."""
+    if level == "NONE":
+        return []
+    return earlier[::-1] if level.endswith("_TRANSITIVE") else earlier[-1:]
+
+
+def conflicts(level: str, new: Schema, old: Schema, *, lenient: bool = False) -> list[str]:
+    """Return why two schemas of one format are not compatible at this level. Raises InvalidSchema."""
+    found = []
+    if not level.startswith("FORWARD"):
+        found += [each.message(reader="new", writer="old") for each in new.incompatibilities(old, lenient=lenient)]
+    if not level.startswith("BACKWARD"):
+        found += [each.message(reader="old", writer="new") for each in old.incompatibilities(new, lenient=lenient)]
+    return found
 
 
 def outline(schema_type: str, text: str) -> str:

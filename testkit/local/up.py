@@ -86,9 +86,13 @@ def run_up(
     faults: bool = False,
     rest_proxy_port: int | None = None,
     with_rest_proxy: bool = False,
+    prepare: Callable[[LocalCluster], None] | None = None,
     write: Callable[[str], None] = _print,
 ) -> int:
-    """Run `blumfeld up`, whose lines go to `write`, and return its exit code. Raises ClusterError and ConfigError."""
+    """Run `blumfeld up`, whose lines go to `write`, and return its exit code. Raises ClusterError and ConfigError.
+
+    `prepare` is called once the cluster serves. If it raises ClusterError, the cluster is stopped.
+    """
     started_at = time.monotonic()
     if is_default := detach and directory is None:
         directory = default_directory()
@@ -110,10 +114,7 @@ def run_up(
                 _check_node_ports(node, is_new=is_new)
                 node.partition_marker_file.unlink(missing_ok=True)
             # These outlive nodes that were killed, and still hold their ports.
-            stop_console(cluster)
-            stop_registry(cluster)
-            stop_rest_proxy(cluster)
-            stop_proxy(cluster)
+            _stop_servers(cluster)
             server_ports = {
                 "console": console_port if with_console else None,
                 "schema registry": registry_port if with_registry else None,
@@ -157,6 +158,13 @@ def run_up(
             login = rewrite_client_files(cluster)
         if faults:
             wait_for_proxy(cluster)
+        if prepare is not None:
+            try:
+                prepare(cluster)
+            except ClusterError:
+                _stop_servers(cluster)
+                stop_all(cluster)
+                raise
         if with_console:
             # A secured cluster's console acts as its super user, so other users of this machine must not reach it.
             console_url = start_console(
@@ -179,6 +187,13 @@ def run_up(
         write("Ctrl-C stops them")
         _monitor(cluster, pids, signals, write)
         return 0
+
+
+def _stop_servers(cluster: LocalCluster) -> None:
+    stop_console(cluster)
+    stop_registry(cluster)
+    stop_rest_proxy(cluster)
+    stop_proxy(cluster)
 
 
 def _check_node_ports(node: LocalNode, *, is_new: bool) -> None:
@@ -366,10 +381,7 @@ def _monitor(
                 )
         if received in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
             write("stopping")
-            stop_console(cluster)
-            stop_registry(cluster)
-            stop_rest_proxy(cluster)
-            stop_proxy(cluster)
+            _stop_servers(cluster)
             for node_id in stop_all(cluster.reloaded()):
                 write(f"node {node_id} did not stop in time and was killed")
             return

@@ -21,7 +21,7 @@ from testkit.proxy.rules import ACTIONS, Fault, Faults, InvalidFault, selectors_
 from tools.http.access import AccessPolicy
 from tools.http.arguments import Arguments, BadRequest
 from tools.http.server import guard, read_json, server_config
-from tools.test_support.waiting import wait_until
+from tools.waiting import wait_until
 
 _TEXTS: Final = ("topic", "group", "client", "error")
 

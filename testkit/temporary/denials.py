@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from client.admin.access_checks import AccessCheck
 from client.admin.admin import Admin
@@ -11,10 +11,14 @@ from cluster.diagnostics.printable import one_line
 from cluster.errors import KafkaError
 from cluster.security.acls import WILDCARD, Access, AccessReason, Acl, AclOperation, AclResourceType, PatternType
 from cluster.security.connection_denials import AuthenticationCause, ConnectionDenial, TlsCause
+from tools.declared.grant_lines import lines_that_allow
 from tools.mirror.schema_ids import SCHEMAS_TOPIC
 from tools.reports import access as reports
 from tools.security.acl_rules import operation_name
 from tools.target import Target
+
+if TYPE_CHECKING:
+    from testkit.temporary.declared_state import DeclaredState
 
 _TOPIC: Final = AclResourceType.TOPIC
 _WRITES_MAX: Final = 20
@@ -44,6 +48,8 @@ class Denial:
     #: The commands that would allow the request. Unless they remove deny entries, they are alternatives, of which
     #: the first is for a producer.
     commands: tuple[str, ...] = ()
+    #: For a declared service: the lines that the cluster's file lacks. They are alternatives.
+    file_lines: tuple[str, ...] = ()
     _lines: tuple[str, ...] = ()
 
     def __str__(self) -> str:
@@ -53,7 +59,9 @@ class Denial:
         return f"Denial({self._lines[0]!r})"
 
 
-async def explain(recorded: Sequence[Access | ConnectionDenial], target: Target | None) -> list[Denial]:
+async def explain(
+    recorded: Sequence[Access | ConnectionDenial], target: Target | None, declared: "DeclaredState | None" = None
+) -> list[Denial]:
     """Ask the cluster at `target`, if a node runs, which entries decide the denied accesses."""
     accesses = [each for each in recorded if isinstance(each, Access)]
     checks: list[AccessCheck] = []
@@ -64,15 +72,18 @@ async def explain(recorded: Sequence[Access | ConnectionDenial], target: Target 
                 acls = await admin.describe_acls()
                 checks += await admin.check_access(accesses)
                 checks += await admin.check_access(_possible_writes(accesses, acls))
-    return denials_of(recorded, {each.access: each for each in checks}, acls)
+    return denials_of(recorded, {each.access: each for each in checks}, acls, declared)
 
 
 def denials_of(
-    recorded: Sequence[Access | ConnectionDenial], checks: Mapping[Access, AccessCheck], acls: Sequence[Acl] = ()
+    recorded: Sequence[Access | ConnectionDenial],
+    checks: Mapping[Access, AccessCheck],
+    acls: Sequence[Acl] = (),
+    declared: "DeclaredState | None" = None,
 ) -> list[Denial]:
     writes = _possible_writes([each for each in recorded if isinstance(each, Access)], acls)
     return [
-        _of_access(each, checks, writes) if isinstance(each, Access) else _of_connection(each)
+        _of_access(each, checks, writes, declared) if isinstance(each, Access) else _of_connection(each)
         for each in recorded
         if not _is_of_the_registry(each)
     ]
@@ -101,7 +112,9 @@ def _possible_writes(denied: Sequence[Access], acls: Sequence[Acl]) -> list[Acce
     return list(dict.fromkeys(writes))[:_WRITES_MAX]
 
 
-def _of_access(access: Access, checks: Mapping[Access, AccessCheck], writes: Sequence[Access]) -> Denial:
+def _of_access(
+    access: Access, checks: Mapping[Access, AccessCheck], writes: Sequence[Access], declared: "DeclaredState | None"
+) -> Denial:
     def check_of(each: Access) -> AccessCheck:
         return checks.get(each) or AccessCheck(access=each, reason=AccessReason.NO_ALLOW_ENTRY, entries=())
 
@@ -115,17 +128,31 @@ def _of_access(access: Access, checks: Mapping[Access, AccessCheck], writes: Seq
     else:
         reason = reports.reason_text(check)
     cures = reports.cures_by_purpose(check, [check_of(each) for each in writes if each.principal == access.principal])
+    user, fixes = access.principal.removeprefix("User:"), [f"{purpose}: {command}" for purpose, command in cures]
+    lines: list[str] = []
+    if declared is not None and user in declared.services and cures and check.reason is not AccessReason.DENY_ENTRY:
+        # The next `apply` would remove an entry that a command has added.
+        if access.operation is not AclOperation.IDEMPOTENT_WRITE:
+            lines = lines_that_allow(access)
+        else:
+            topics = [each for each in writes if each.principal == access.principal]
+            lines = [line for each in topics for line in lines_that_allow(each)] or ["write: [TOPIC]"]
+        fixes = [
+            f"{'or ' * bool(number)}add to the service {user} in {declared.path.name}:  {line}"
+            for number, line in enumerate(lines)
+        ]
     return Denial(
         kind="acl",
         reason=reason,
-        user=access.principal.removeprefix("User:"),
+        user=user,
         operation=operation_name(access.operation),
         resource_type=access.resource_type.name.lower().replace("_", "-"),
         resource_name=access.resource_name,
         commands=tuple(command for _, command in cures),
+        file_lines=tuple(lines),
         _lines=(
             f"denied {reports.access_text(access._replace(host=''))}; {reason}",
-            *(f"  {purpose}: {command}" for purpose, command in cures),
+            *(f"  {each}" for each in fixes),
         ),
     )
 

@@ -14,7 +14,7 @@ from cluster.wire.messages.metadata import (
     MetadataResponsePartition,
 )
 from testkit.local.readiness import send_request, send_with_login
-from tools.test_support.waiting import run_in_thread
+from tools.waiting import run_in_thread
 
 #: The first Metadata version with leader epochs, which all current brokers support.
 _VERSION: Final = 7

@@ -7,7 +7,7 @@ import secrets
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import replace
-from typing import Final, TypeVar
+from typing import TYPE_CHECKING, Final, TypeVar
 
 from client.security.settings import canonical_name
 from cluster.errors import KafkaError
@@ -24,8 +24,11 @@ from testkit.temporary.listeners import MUTUAL_TLS_PORT_OFFSET
 from testkit.temporary.users import Secret, User
 from tools.security.acl_rules import RuleError
 from tools.target import Target
-from tools.test_support.users import Grant, Permissions, UserAdmin
-from tools.test_support.waiting import run_in_thread
+from tools.test_support.users import Grant, Permissions, UserAdmin, check_user_name
+from tools.waiting import run_in_thread
+
+if TYPE_CHECKING:
+    from testkit.temporary.declared_state import DeclaredState
 
 T = TypeVar("T")
 
@@ -37,7 +40,8 @@ _REPORTED_MAX: Final = 50
 class SecuredCluster:
     """The methods raise ClusterError, unless they say otherwise."""
 
-    def __init__(self, handle: ClusterHandle) -> None:
+    def __init__(self, handle: ClusterHandle, declared: "DeclaredState | None" = None) -> None:
+        self._declared = declared
         self._handle = handle
         self._directory = handle.local.directory
         self._credentials = administrator_credentials(handle.local)
@@ -46,6 +50,8 @@ class SecuredCluster:
         self.login = {canonical_name(key): value for key, value in self.administrator.settings.items()}
         #: What `remove_grants` leaves, by its owner.
         self._kept: dict[object, set[Grant]] = {USER: {(USER, each) for each in ScramMechanism}}
+        if declared is not None:
+            self.keep(declared, declared.grants())
 
     def create_user(self, name: str, permissions: Permissions, *, mutual_tls: bool) -> User:
         """Return once the brokers that respond know the user."""
@@ -53,7 +59,7 @@ class SecuredCluster:
             entries = permissions.entries(name)
         except RuleError as error:
             raise ClusterError(str(error)) from None
-        password, directory = Secret(secrets.token_urlsafe(PASSWORD_BYTES)), self._directory / "users" / name
+        password = Secret(secrets.token_urlsafe(PASSWORD_BYTES))
 
         async def add(admin: UserAdmin, brokers: list[Endpoint]) -> None:
             if any(not isinstance(each, Acl) and each[0] == name for each in await admin.grants(brokers)):
@@ -61,6 +67,21 @@ class SecuredCluster:
             await admin.add_user(name, password, entries, brokers, _TIMEOUT_MS)
 
         self._call(add)
+        return self._user(name, password, mutual_tls=mutual_tls)
+
+    def service(self, name: str, *, mutual_tls: bool) -> User:
+        """Return the user of a service that the cluster's file declares."""
+        if self._declared is None:
+            raise ClusterError("the cluster has no file -> set blumfeld_file in pytest's configuration, or pass file=")
+        password = self._declared.password_of(name)
+        try:
+            check_user_name(name)
+        except RuleError as error:
+            raise ClusterError(str(error)) from None
+        return self._user(name, password, mutual_tls=mutual_tls)
+
+    def _user(self, name: str, password: str, *, mutual_tls: bool) -> User:
+        directory = self._directory / "users" / name
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         credentials = replace(self._credentials, name=name, password=password)
         if mutual_tls:
@@ -102,7 +123,7 @@ class SecuredCluster:
         # A broker notices a failed handshake later than its client does, but before it answers a new client.
         is_up = bool(self.known_grants(_REPORT_TIMEOUT_MS))
         target = self._target(self._brokers(), _REPORT_TIMEOUT_MS) if is_up else None
-        return run_in_thread(lambda: explain(denial_log.read(self._directory), target))
+        return run_in_thread(lambda: explain(denial_log.read(self._directory), target, self._declared))
 
     def forget_denials(self) -> None:
         denial_log.clear(self._directory)

@@ -27,7 +27,7 @@ from testkit.verdict.plan import Plan
 from testkit.verdict.program import Program
 from tools.target import Target
 from tools.test_support.reset import reset
-from tools.test_support.waiting import wait_until
+from tools.waiting import wait_until
 
 #: The state topics of Kafka Streams, Faust and Quix Streams, and the cluster's own topics.
 INTERNAL_TOPIC: Final = re.compile(r"^(_|changelog__|repartition__)|-(changelog|repartition)$|-subscription-\w+-topic$")

@@ -16,6 +16,7 @@ from cluster.security.acls import (
     PatternType,
     Permission,
 )
+from tools.grants import GRANTS
 
 _RESOURCE_OPTIONS: Final = {
     AclResourceType.TOPIC: "--topic",
@@ -34,7 +35,7 @@ _ON_TOPIC_OR_CLUSTER: Final = (AclOperation.CREATE, AclOperation.IDEMPOTENT_WRIT
 #: A producer needs these before it sends a record.
 _OF_A_TOPIC_LOOKUP: Final = (AclOperation.DESCRIBE, AclOperation.CREATE)
 #: What `acl add --producer` allows on a topic.
-_OF_A_PRODUCER: Final = (AclOperation.WRITE, *_OF_A_TOPIC_LOOKUP)
+_OF_A_PRODUCER: Final = GRANTS["write"].operations
 #: What consumers and transactional producers need after Describe. Each of these operations includes Describe.
 _IMPLYING_DESCRIBE: Final = {
     AclResourceType.TOPIC: AclOperation.READ,

@@ -12,7 +12,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from tools.target import Target
 from tools.test_support.topics import TopicAdmin, checked
-from tools.test_support.waiting import wait_until
+from tools.waiting import wait_until
 
 _POLL_MS: Final = 20
 #: The types of group whose members LeaveGroup can remove.

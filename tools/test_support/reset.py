@@ -11,7 +11,7 @@ from tools.target import Target
 from tools.test_support.groups import EVICTABLE, evict
 from tools.test_support.registry import empty_registry
 from tools.test_support.topics import TopicAdmin, checked
-from tools.test_support.waiting import wait_until
+from tools.waiting import wait_until
 
 
 async def reset(

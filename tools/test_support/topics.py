@@ -15,7 +15,7 @@ from cluster.wire.messages.topics import (
     DeleteRecordsTopic,
 )
 from tools.changes.topics import TopicChanges
-from tools.test_support.waiting import wait_until
+from tools.waiting import wait_until
 
 T = TypeVar("T")
 

@@ -7,25 +7,18 @@ from typing import Final, TypeAlias
 
 from client.admin.users import ScramCredentialInfo
 from cluster.ids import Endpoint
-from cluster.security.acls import WILDCARD, Acl, AclFilter, AclOperation, AclResourceType, PatternType
+from cluster.security.acls import Acl, AclFilter
 from cluster.security.scram import ITERATIONS_MIN, ScramMechanism
-from tools.security.acl_rules import RuleError, Rules, new_entries
+from tools.grants import GRANTS
+from tools.security.acl_rules import RuleError, grant_entries
 from tools.security.users import list_users, set_password
 from tools.test_support.topics import TopicAdmin, checked
-from tools.test_support.waiting import wait_until
+from tools.waiting import wait_until
 
 #: An ACL, or a user's credential for one mechanism.
 Grant: TypeAlias = Acl | tuple[str, ScramMechanism]
 
 _USER_NAME: Final = re.compile(r"\w[\w.@-]{0,63}", re.ASCII)
-_READ, _WRITE, _DESCRIBE = AclOperation.READ, AclOperation.WRITE, AclOperation.DESCRIBE
-#: The entries of `acl add --producer` and `--consumer`, for each field of `Permissions`.
-_OPERATIONS: Final = {
-    "write": (AclResourceType.TOPIC, (_WRITE, _DESCRIBE, AclOperation.CREATE)),
-    "read": (AclResourceType.TOPIC, (_READ, _DESCRIBE)),
-    "groups": (AclResourceType.GROUP, (_READ,)),
-    "transactional_ids": (AclResourceType.TRANSACTIONAL_ID, (_WRITE, _DESCRIBE)),
-}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -39,28 +32,14 @@ class Permissions:
 
     def entries(self, user: str) -> list[Acl]:
         """Raises RuleError for a name that can match nothing, and for a user's name that needs escaping."""
-        if not isinstance(user, str) or not _USER_NAME.fullmatch(user):
-            raise RuleError(f"{user!r} cannot be the name of a test's user -> use up to 64 letters, digits and _.@-")
-        entries = []
-        for field, (kind, operations) in _OPERATIONS.items():
-            for name in getattr(self, field):
-                _check_name(name, kind)
-                is_prefix = name != WILDCARD and name.endswith(WILDCARD)
-                rules = Rules(
-                    resources={kind: [name[:-1] if is_prefix else name]},
-                    pattern=PatternType.PREFIXED if is_prefix else None,
-                    allowed=[user],
-                    operations=operations,
-                )
-                entries += new_entries(rules)
-        return entries
+        check_user_name(user)
+        return [acl for grant in GRANTS for name in getattr(self, grant) for acl in grant_entries(user, grant, name)]
 
 
-def _check_name(name: object, kind: AclResourceType) -> None:
-    if not isinstance(name, str) or not name:
-        raise RuleError(f"{name!r} is not a name -> give each permission a text that is not empty")
-    if kind is AclResourceType.TOPIC and not set(", *").isdisjoint(name.removesuffix(WILDCARD)):
-        raise RuleError(f"{name!r} is not a topic's name -> name each topic separately; only a final * makes a prefix")
+def check_user_name(user: object) -> None:
+    """The name is a directory, and a part of the user's client files. Raises RuleError."""
+    if not isinstance(user, str) or not _USER_NAME.fullmatch(user):
+        raise RuleError(f"{user!r} cannot be the name of a test's user -> use up to 64 letters, digits and _.@-")
 
 
 class UserAdmin(TopicAdmin):

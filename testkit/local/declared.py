@@ -1,0 +1,48 @@
+"""Gives a local cluster the state that a file declares."""
+
+from collections.abc import Mapping
+
+from client.schemas.registry import SchemaRegistryError
+from client.security.settings import canonical_name
+from cluster.config.values import ConfigError
+from cluster.errors import KafkaError
+from testkit.local.cluster import ClusterError, LocalCluster
+from testkit.local.secure_clients import client_settings
+from tools.declared.applier import Applier, passwords_for
+from tools.declared.model import Declaration
+from tools.registry_target import RegistryTarget
+from tools.target import Target
+from tools.waiting import run_in_thread
+
+_TIMEOUT_MS = 30_000
+
+
+def apply_to_local(
+    cluster: LocalCluster, declared: Declaration, *, test_passwords: Mapping[str, str] | None = None
+) -> None:
+    """Leave out the services unless the cluster is secured. Raises ClusterError.
+
+    A test cluster passes `test_passwords` instead of those that the file names, and its steps need no confirmation.
+    """
+    login = client_settings(cluster.directory)
+    declared = declared.for_brokers(len(cluster.nodes)).without(["services"] if login is None else [])
+    settings = {canonical_name(key): value for key, value in (login or {}).items()}
+    target = Target(bootstrap_servers=cluster.bootstrap_servers, timeout_ms=_TIMEOUT_MS, settings=settings)
+    advice = "omit --no-registry"
+    registry = RegistryTarget(
+        target=target, url=cluster.schema_registry_url, takes_cluster_login=True, login="", advice=advice
+    )
+
+    async def apply() -> None:
+        async with Applier(target.config()) as admin:
+            plan = await admin.make_plan(declared, registry.open)
+            if plan.refusals:
+                raise ClusterError("the file cannot be applied: " + "\n".join(plan.refusals))
+            for step, risk in plan.unconfirmed(()) if test_passwords is None else ():
+                raise ClusterError(f"{step}: {risk.consequence} -> start without --file, and use `blumfeld apply`")
+            await admin.carry_out(plan, passwords_for(plan, declared) if test_passwords is None else test_passwords)
+
+    try:
+        run_in_thread(apply)
+    except (KafkaError, SchemaRegistryError, ConfigError, TimeoutError) as error:
+        raise ClusterError(f"the file cannot be applied: {error}") from None

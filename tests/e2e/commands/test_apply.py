@@ -1,0 +1,188 @@
+"""`blumfeld apply` and `export` on secured clusters with a registry."""
+
+import itertools
+import json
+import os
+import random
+import re
+import shlex
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from blumfeld import SchemaRegistry
+from blumfeld.sync import Admin
+from blumfeld.testing import local_cluster
+from cli.main import main
+from client.admin.calls import AdminCalls
+from tests.e2e.commands.declared_files import avro, check_cluster, draw
+from tools.registry_target import RegistryTarget
+
+ID = {"name": "id", "type": "int"}
+CHANGING_APIS = ("Create", "Delete", "Alter", "IncrementalAlter")
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with local_cluster(1, secure=True) as running:
+        yield running
+
+
+@pytest.fixture(autouse=True)
+def _in_own_directory(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PASSWORD", "a password")
+
+
+def blumfeld(cluster, line, content=None, exit_code=0):
+    if content is not None:
+        with open("f.yaml", "w") as file:
+            file.write(content if isinstance(content, str) else json.dumps(content))
+    done = CliRunner().invoke(main, [*shlex.split(line), "--timeout", "60s"], env=cluster.environment)
+    assert exit_code in (None, done.exit_code), done.output + repr(done.exception)
+    return done
+
+
+def registry_of(cluster):
+    target = cluster._target()
+    return RegistryTarget(target=target, url=cluster.schema_registry_url, takes_cluster_login=True, login="").open()
+
+
+def plan(cluster, content=None):
+    return json.loads(blumfeld(cluster, "apply f.yaml --check --format json", content, None).stdout)
+
+
+def exported(cluster, name):
+    os.mkdir(name)
+    assert "warning" not in blumfeld(cluster, f"export {name}/f.yaml").output
+    files = (os.path.join(folder, each) for folder, _, names in os.walk(name) for each in names)
+    return {os.path.relpath(each, name): Path(each).read_text() for each in files}
+
+
+def interrupt_at(monkeypatch, number, *, has_effect):
+    """The command dies at its nth change, before or after the cluster has got it."""
+    changes, send, call = itertools.count(), AdminCalls._send, SchemaRegistry._call
+
+    async def sending(admin, connection, request, deadline):
+        is_change = request.api.name.startswith(CHANGING_APIS) and not getattr(request, "validate_only", False)
+        if not (is_change and (position := next(changes)) >= number):
+            return await send(admin, connection, request, deadline)
+        if has_effect and position == number:
+            await send(admin, connection, request, deadline)
+        raise Killed
+
+    def calling(registry, method, path, *arguments, **query):
+        is_change = method == "PUT" or (
+            method == "POST" and path.startswith("/subjects") and path.endswith("/versions")
+        )
+        if not (is_change and next(changes) >= number):
+            return call(registry, method, path, *arguments, **query)
+        if has_effect:
+            call(registry, method, path, *arguments, **query)
+        raise Killed
+
+    monkeypatch.setattr(AdminCalls, "_send", sending)
+    monkeypatch.setattr(SchemaRegistry, "_call", calling)
+
+
+class Killed(Exception):
+    pass
+
+
+@pytest.mark.parametrize("seed", range(24))
+def test_after_an_interruption_a_second_run_completes_the_work_and_a_third_changes_nothing(
+    cluster, tmp_path, monkeypatch, seed
+):
+    rng = random.Random(seed)
+    first, second = (draw(rng, f"s{seed}-", tmp_path, generation=each) for each in (0, 1))
+    blumfeld(cluster, "apply f.yaml", first)
+    for name in first["topics"]:
+        cluster.send(name, "kept", key=name)
+    steps = plan(cluster, second)["steps"]
+    line = "apply f.yaml" + "".join(f" --confirm {shlex.quote(each['confirm'])}" for each in steps if each["confirm"])
+    if line != "apply f.yaml":
+        assert "nothing was changed" in blumfeld(cluster, "apply f.yaml", exit_code=1).output
+        assert plan(cluster)["steps"] == steps
+    for _ in range(rng.randint(1, 3)):
+        with monkeypatch.context() as patch:
+            interrupt_at(patch, rng.randrange(5), has_effect=rng.random() < 0.5)
+            done = blumfeld(cluster, line, exit_code=None)
+        assert done.exit_code == 0 or isinstance(done.exception, Killed), done.output
+    blumfeld(cluster, line)
+    with monkeypatch.context() as patch:
+        interrupt_at(patch, 0, has_effect=False)
+        assert "has everything" in blumfeld(cluster, "apply f.yaml").output
+    with Admin(cluster.administrator.settings) as admin:
+        check_cluster(admin, registry_of(cluster), tmp_path, first, second)
+    for name in first["topics"]:
+        assert [each.value for each in cluster.read(name, 1)] == [b"kept"]
+
+
+@pytest.mark.parametrize(
+    ("mistake", "words", "exit_code"),
+    [
+        ({"topics": {"new": None, "z": {"configs": {"retention.msec": 1}}}}, "retention.msec", 1),
+        ({"topics": {"new": None, "z": {"replicas": 2}}}, "replication factor", 1),
+        ({"queues": {"z": {"configs": {"share.delivery.count.limit": "many"}}}}, "share.delivery.count.limit", 1),
+        ({"services": {"z": {"quotas": {"connection_creation_rate": 1}}}}, "connection_creation_rate", 1),
+        ({"services": {"z": {"password": {"variable": "UNSET"}}}}, "set the variable UNSET", 2),
+        ({"subjects": {"z": {"schemas": "broken.avsc"}}}, "not a valid schema", 1),
+        ({"subjects": {"z": {"schemas": ["empty.avsc", "id.avsc"]}}}, "not BACKWARD compatible", 1),
+        ({"subjects": {"old": {"schemas": "id.avsc"}}}, "not BACKWARD compatible", 1),
+        ({"subjects": {"old": {"compatibility": "FULL", "schemas": "id.avsc"}}}, "not FULL compatible", 1),
+        ({"subjects": {"old": {"schemas": ["id.avsc", "empty.avsc"]}}}, "would become the latest", 1),
+    ],
+)
+def test_a_mistake_anywhere_in_the_file_changes_nothing(cluster, tmp_path, mistake, words, exit_code):
+    for name, text in {"broken": '{"type": "recod"}', "empty": avro(), "id": avro(ID)}.items():
+        (tmp_path / f"{name}.avsc").write_text(text)
+    blumfeld(cluster, "apply f.yaml", {"subjects": {"old": {"schemas": "empty.avsc"}}})
+    assert words in blumfeld(cluster, "apply f.yaml", {"topics": {"new": None}} | mistake, exit_code).output
+    assert [each["change"] for each in plan(cluster, {"topics": {"new": None}})["steps"]] == ["create"]
+
+
+def test_check_has_its_own_exit_code_and_a_shorter_retention_says_what_it_removes(cluster):
+    blumfeld(cluster, "apply f.yaml --check", "topics: {010: }", 14)
+    blumfeld(cluster, "apply f.yaml")
+    blumfeld(cluster, "apply f.yaml --check")
+    cluster.send("010", "a", "b")
+    shorter = "topics: {010: {configs: {retention.ms: 1}}}"
+    refused = blumfeld(cluster, "apply f.yaml --confirm 010/retention.ms=2", shorter, 1).output
+    assert "up to 2 of the 2 records" in refused
+    assert "add --confirm 010/retention.ms=1" in refused
+
+
+def test_an_export_changes_nothing_in_its_cluster_and_makes_an_empty_cluster_equal(cluster, tmp_path, monkeypatch):
+    cluster.reset()
+    cluster._secured.remove_grants()
+    for name, text in {
+        "empty.avsc": avro(),
+        "id.avsc": avro(ID),
+        "item.avsc": avro(ID, name="Item"),
+        "cart.avsc": avro({"name": "item", "type": "Item"}, name="Cart"),
+        "m.proto": 'syntax = "proto3"; message M { map<string, int32> m = 1; message N {} N n = 2; }',
+    }.items():
+        (tmp_path / name).write_text(text)
+    file = draw(random.Random(1), "e-", tmp_path, generation=0)
+    file["topics"]["on"] = {"configs": {"min.cleanable.dirty.ratio": "0.10"}}
+    file["services"] |= {
+        "*": {"acls": {"deny": "all", "topic": "secret", "host": "10.0.0.1"}},
+        "CN=a, O=ü": {"read": "*"},
+    }
+    file["subjects"] |= {
+        "a/b": {"compatibility": "FULL", "schemas": ["empty.avsc", {"file": "id.avsc", "breaking": True}]},
+        "A/B": {"schemas": {"file": "cart.avsc", "references": {"Item": "item"}}},
+        "item": {"schemas": "item.avsc"},
+        "m": {"schemas": "m.proto"},
+    }
+    blumfeld(cluster, "apply f.yaml", file)
+    source = exported(cluster, "source")
+    assert "has everything" in blumfeld(cluster, "apply source/f.yaml --check").output
+    assert "exists already" in blumfeld(cluster, "export source/f.yaml", exit_code=3).output
+    for variable in re.findall(r"PASSWORD_OF_\w+", source["f.yaml"]):
+        monkeypatch.setenv(variable, "another password")
+    with local_cluster(1, secure=True) as empty:
+        blumfeld(empty, "apply source/f.yaml")
+        assert exported(empty, "copy") == source
+        assert not plan(empty)["steps"]

@@ -1,0 +1,76 @@
+"""`up`, `run` and the fixtures take the file of `blumfeld apply`."""
+
+import sys
+
+import pytest
+
+from tests.e2e.harness import blumfeld, free_ports
+from tests.e2e.testkit.user_projects import pytest_on
+
+FILE = """
+topics:
+  orders: {partitions: 2, replicas: 3, configs: {min.insync.replicas: 2}}
+services:
+  shop: {write: orders, password: {variable: SHOP_PASSWORD}}
+subjects:
+  orders-value: {schemas: order.avsc}
+"""
+TESTS = """
+import pytest
+from blumfeld import AclFilter, KafkaError
+from blumfeld.sync import Admin, Producer
+
+pytestmark = pytest.mark.blumfeld(nodes=1, secure=True)
+
+@pytest.mark.parametrize("turn", [1, 2])
+def test_each_test_finds_the_declared_state(blumfeld_clean, turn):
+    shop = blumfeld_clean.service("shop")
+    with Producer(shop.settings) as producer:
+        producer.send("orders", b"tea", partition=1).result()
+        with pytest.raises(KafkaError):
+            producer.send("bills", b"tea").result()
+    assert len(blumfeld_clean.read("orders", 1)) == 1
+    [denial] = blumfeld_clean.denials()
+    assert 'add to the service shop in blumfeld.yaml:  write: ["bills"]' in str(denial)
+    with Admin(blumfeld_clean.administrator.settings) as admin:
+        admin.create_partitions("orders", 3)
+        admin.delete_acls([AclFilter(principal="User:shop")])
+
+def test_an_unknown_service_is_named(blumfeld_cluster):
+    with pytest.raises(Exception, match="no service 'shp'.*shop"):
+        blumfeld_cluster.service("shp")
+"""
+
+
+@pytest.fixture
+def file(tmp_path):
+    (tmp_path / "order.avsc").write_text('"string"')
+    (tmp_path / "blumfeld.yaml").write_text(FILE)
+    return str(tmp_path / "blumfeld.yaml")
+
+
+def test_the_fixtures_restore_the_declared_state_and_suggest_the_missing_line(tmp_path, file):
+    assert "3 passed" in pytest_on(tmp_path, TESTS, "-o", "blumfeld_file=blumfeld.yaml")
+
+
+def test_run_gives_its_command_the_permissions_of_a_declared_service(file):
+    command = f"{sys.executable} -m blumfeld"
+    script = f"echo tea | {command} produce orders -p 1 && echo written && {command} consume orders -e"
+    done = blumfeld("run", "-n", "1", "--secure", "--file", file, "--user", "shop", "sh", "-c", script, check=False)
+    assert (done.returncode, done.stdout) == (4, "written\n"), done.stderr
+    assert 'read: ["orders"]' in done.stderr
+
+
+def test_up_applies_the_file_and_stops_the_cluster_if_a_step_needs_a_confirmation(tmp_path, file):
+    place = ("--dir", str(tmp_path / "lab"))
+    up = ("up", "--detach", "--no-console", "--no-rest-proxy", "--registry-port", "0", "--file", file, *place)
+    try:
+        blumfeld(*up, "--port", str(free_ports(3)))
+        blumfeld("apply", file, "--check", "--skip", "services", *place)
+        assert "no authorizer" in blumfeld("apply", file, *place, check=False).stdout
+        blumfeld("down", *place)
+        (tmp_path / "blumfeld.yaml").write_text(FILE.replace("partitions: 2", "partitions: 3"))
+        assert "most keys move" in blumfeld(*up, check=False).stderr
+        assert "stopped" in blumfeld("topic", "list", *place, check=False).stderr
+    finally:
+        blumfeld("down", *place, check=False)

@@ -1,0 +1,188 @@
+"""Makes a plan, has the cluster validate it, and carries it out.
+
+Each change is safe to repeat. Denials come before grants, and removals last, so that no intermediate state allows more
+than the old or the new one, or denies what both allow.
+"""
+
+import asyncio
+import os
+from collections import defaultdict
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import asdict
+from functools import partial
+from pathlib import Path
+from typing import Any, Final, TypeVar
+
+from client.admin.admin import BROKER_DEFAULT, ConfigResource, NewTopic, ResourceType
+from client.admin.users import NewScramCredential
+from client.schemas.registry import SchemaRegistry
+from cluster.config.values import ConfigError
+from cluster.errors import ErrorCode, KafkaError
+from cluster.security.acls import AclFilter, Permission
+from cluster.security.scram import ScramMechanism
+from tools.changes.settings import config_changes
+from tools.declared.model import Declaration
+from tools.declared.plan import (
+    AddAcls,
+    AddPartitions,
+    CreateTopic,
+    Plan,
+    RegisterSchema,
+    RemoveAcls,
+    SetCompatibility,
+    SetConfig,
+    SetPassword,
+    SetQuotas,
+    Step,
+)
+from tools.declared.planner import plan_cluster
+from tools.declared.state import StateReader
+from tools.declared.subjects import Subjects
+from tools.security.passwords import check_password, read_password_file
+from tools.waiting import wait_until
+
+T = TypeVar("T")
+#: Called with a description of the work that begins.
+Progress = Callable[[str], None]
+
+#: These keep each request below the limits of Blumfeld's controller and of Apache Kafka's.
+_ITEMS_PER_REQUEST: Final = 200
+_PARTITIONS_PER_REQUEST: Final = 2000
+#: Counting the records that a change would remove takes several requests for each topic.
+_COUNTED_RISKS_MAX: Final = 10
+
+
+class Applier(StateReader):
+    """Call `make_plan` and then `carry_out`. Both raise KafkaError, SchemaRegistryError and ConfigError."""
+
+    _declared: Declaration
+    _subjects: Subjects | None = None
+
+    async def make_plan(self, declared: Declaration, open_registry: Callable[[], SchemaRegistry]) -> Plan:
+        """Change nothing. The plan's refusals include what the cluster and the registry would reject."""
+        self._declared = declared
+        self._subjects = Subjects(open_registry(), declared.subjects) if declared.subjects else None
+        plan = plan_cluster(declared, await self.read_state(declared))
+        plan.refusals += [str(error) async for error in self._send_steps(plan.steps, validate_only=True)]
+        counted = [number for number, step in enumerate(plan.steps) if step.risk][:_COUNTED_RISKS_MAX]
+        for number in counted if not plan.refusals else ():
+            plan.steps[number] = await self._with_removed_records(plan.steps[number])
+        return plan + await asyncio.to_thread(self._subjects.plan) if self._subjects else plan
+
+    async def carry_out(self, plan: Plan, passwords: Mapping[str, str], progress: Progress = lambda _: None) -> None:
+        """Return once every broker in service has the declared state. Also raises TimeoutError."""
+        assert not plan.refusals, "the caller reports them"
+        in_registry = [each for each in plan.steps if each.kind == "subject"]
+        if in_cluster := [each for each in plan.steps if each.kind != "subject"]:
+            progress("changing the cluster")
+            async for error in self._send_steps(in_cluster, validate_only=False):
+                raise error
+            await self._change_access(in_cluster, passwords)
+        for number, step in enumerate(in_registry, 1):
+            assert self._subjects is not None, "the plan has subjects"
+            assert isinstance(step.action, SetCompatibility | RegisterSchema), "the step is of a subject"
+            progress(f"changing the registry: step {number} of {len(in_registry)}")
+            await asyncio.to_thread(self._subjects.take, step.action)
+        if in_cluster:
+            progress("waiting for all brokers")
+            await self._wait_for_brokers()
+
+    async def _send_steps(self, steps: Sequence[Step], *, validate_only: bool) -> AsyncIterator[KafkaError]:
+        """Send the steps that a cluster can also validate, and yield the errors."""
+        for page in _topic_pages(_actions(steps, CreateTopic)):
+            for error in _errors((await self.create_topics(page, validate_only=validate_only)).values()):
+                # A client may have created the topic since the plan was made. The final comparison judges it.
+                if validate_only or error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
+                    yield error
+        configs = defaultdict[ConfigResource, dict[str, str]](dict)
+        for each in _actions(steps, SetConfig):
+            configs[each.resource][each.key] = each.value
+        calls: list[Callable[..., Awaitable[None]]] = [
+            *(partial(self.alter_configs, resource, config_changes(values)) for resource, values in configs.items()),
+            *(partial(self.create_partitions, *each) for each in _actions(steps, AddPartitions)),
+            *(partial(self.alter_client_quotas, {"user": user}, limits) for user, limits in _actions(steps, SetQuotas)),
+        ]
+        numbers = list(map(str, range(len(calls))))
+        results = await self._for_each(numbers, lambda number: calls[int(number)](validate_only=validate_only))
+        for error in _errors(results.values()):
+            yield error
+
+    async def _change_access(self, steps: Sequence[Step], passwords: Mapping[str, str]) -> None:
+        added = [acl for each in _actions(steps, AddAcls) for acl in each.acls]
+        for permission in (Permission.DENY, Permission.ALLOW):
+            for acls in _pages([each for each in added if each.permission is permission]):
+                _check(await self.create_acls(acls))
+        # A request may change only one credential of a user.
+        for mechanism in ScramMechanism:
+            users = [each.user for each in _actions(steps, SetPassword) if mechanism in each.mechanisms]
+            for page in _pages(users):
+                new = [NewScramCredential(user=each, password=passwords[each], mechanism=mechanism) for each in page]
+                _check(await self.alter_user_scram_credentials(new))
+        removed = [acl for each in _actions(steps, RemoveAcls) for acl in each.acls]
+        for permission in (Permission.ALLOW, Permission.DENY):
+            for acls in _pages([each for each in removed if each.permission is permission]):
+                _check(await self.delete_acls([AclFilter(**asdict(each)) for each in acls]))
+
+    async def _with_removed_records(self, step: Step) -> Step:
+        action, risk = step.action, step.risk
+        if risk is None or not isinstance(action, SetConfig) or action.resource.type is not ResourceType.TOPIC:
+            return step
+        removal = await self.removal_warning(action.resource, config_changes({action.key: action.value}))
+        return step._replace(risk=risk._replace(consequence=f"{risk.consequence}; {removal}")) if removal else step
+
+    async def _wait_for_brokers(self) -> None:
+        async def obstacle() -> str | None:
+            for broker in (await self.describe_cluster()).brokers:
+                self._cluster.preferred_broker, self._cluster.falls_back = broker.endpoint, True
+                left = plan_cluster(self._declared, await self.read_state(self._declared))
+                for each in (*left.refusals, *left.steps):
+                    return f"broker {broker.node_id} still differs from the file: {each}"
+            return None
+
+        await wait_until(obstacle, self._cluster.deadline().remaining_ms())
+
+
+def passwords_for(plan: Plan, declared: Declaration) -> dict[str, str]:
+    """Read the passwords that the plan sets, and no others. Raises ConfigError."""
+    passwords = {}
+    for user, _ in _actions(plan.steps, SetPassword):
+        password = declared.services[user].password
+        assert password is not None, "the plan sets it"
+        if isinstance(source := password.source, Path):
+            passwords[user] = read_password_file(source)
+        elif source not in os.environ:
+            raise ConfigError(f"the new user {user} needs a password -> set the variable {source}")
+        else:
+            passwords[user] = check_password(os.environ[source], f"the variable {source}")
+    return passwords
+
+
+def _actions(steps: Iterable[Step], kind: type[T]) -> list[T]:
+    return [each.action for each in steps if isinstance(each.action, kind)]
+
+
+def _pages(items: Sequence[T]) -> Iterator[Sequence[T]]:
+    return (items[start : start + _ITEMS_PER_REQUEST] for start in range(0, len(items), _ITEMS_PER_REQUEST))
+
+
+def _topic_pages(creations: Iterable[CreateTopic]) -> Iterator[list[NewTopic]]:
+    page: list[NewTopic] = []
+    partitions = 0
+    for name, topic in creations:
+        partitions += topic.partitions or 1
+        if page and (len(page) == _ITEMS_PER_REQUEST or partitions > _PARTITIONS_PER_REQUEST):
+            yield page
+            page, partitions = [], topic.partitions or 1
+        count, factor = topic.partitions or BROKER_DEFAULT, topic.replicas or BROKER_DEFAULT
+        page.append(NewTopic(name=name, partitions=count, replication_factor=factor, configs=topic.configs))
+    if page:
+        yield page
+
+
+def _errors(results: Iterable[object]) -> Iterator[KafkaError]:
+    return (each for each in results if isinstance(each, KafkaError))
+
+
+def _check(results: Mapping[Any, object]) -> None:
+    for error in _errors(results.values()):
+        raise error

@@ -1,0 +1,190 @@
+"""Describes a cluster and its registry as a file that `apply` takes, with the schemas in a directory beside it."""
+
+import asyncio
+import re
+from collections import defaultdict
+from collections.abc import Collection, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, Final
+
+import yaml
+
+from client.admin.admin import ResourceType
+from client.schemas.format import InvalidSchema, compared_versions
+from client.schemas.registry import SchemaRegistry, SchemaVersion, context_of
+from cluster.config.values import ConfigError
+from cluster.security.acls import Acl
+from cluster.security.scram import ScramMechanism
+from tools.declared.file import read_service
+from tools.declared.grant_lines import service_fields
+from tools.declared.state import Configs, Security, StateReader
+from tools.declared.subjects import TypedSchema, conflicts_of, in_threads, parse_stored
+from tools.declared.yaml_nodes import read_yaml
+from tools.security.quotas import entity_text
+
+_SUFFIXES: Final = {"AVRO": ".avsc", "PROTOBUF": ".proto", "JSON": ".json"}
+_NUMBER: Final = re.compile(r"0|-?[1-9][0-9]{0,18}")
+_STEM_CHARS_MAX: Final = 100
+
+
+@dataclass(slots=True)
+class Export:
+    #: The content of the file, by section.
+    sections: dict[str, dict[str, Any]] = field(default_factory=dict)
+    #: The text of each schema, by its path from the file's directory.
+    schema_files: dict[str, str] = field(default_factory=dict)
+    #: What the cluster has and the file cannot say.
+    left_out: list[str] = field(default_factory=list)
+
+    def write(self, path: Path) -> None:
+        """Write the file last, so that it is never there without its schemas. Raises OSError, and replaces no file."""
+        for name, text in (*self.schema_files.items(), (path.name, _as_yaml(self.sections))):
+            (path.parent / name).parent.mkdir(exist_ok=True)
+            with (path.parent / name).open("x", encoding="utf-8", newline="\n") as file:
+                file.write(text)
+
+
+def schema_directory(path: Path) -> Path:
+    return path.with_name(f"{path.stem}-schemas")
+
+
+async def read_export(
+    reader: StateReader, registry: SchemaRegistry | None, sections: Collection[str], path: Path
+) -> Export:
+    """`path` is where the file will be. Raises KafkaError and SchemaRegistryError."""
+    export = Export()
+    if "topics" in sections:
+        export.sections["topics"] = await _topics(reader, export)
+    if "services" in sections:
+        export.sections["services"] = _services(await reader.read_security(), export)
+    if "queues" in sections:
+        if (groups := await reader.list_configured_groups()) is None:
+            export.left_out.append("the configs of queues, which this cluster cannot list")
+        configs = await reader.read_configs(ResourceType.GROUP, groups or ())
+        export.sections["queues"] = {name: _config_fields(each) for name, each in configs.items() if each.own}
+    if registry is not None:
+        export.sections["subjects"] = await asyncio.to_thread(_subjects, registry, schema_directory(path).name, export)
+    return export
+
+
+async def _topics(reader: StateReader, export: Export) -> dict[str, Any]:
+    topics, found = {}, await reader.read_topics()
+    for name, configs in (await reader.read_configs(ResourceType.TOPIC, found)).items():
+        factors = {len(each.replicas) for each in found[name].partitions.values()}
+        if len(factors) > 1:
+            export.left_out.append(f"the replicas of the topic {name}, whose partitions have different numbers of them")
+        replicas = {"replicas": factors.pop()} if len(factors) == 1 else {}
+        topics[name] = {"partitions": len(found[name].partitions), **replicas, **_config_fields(configs)}
+    return topics
+
+
+def _config_fields(configs: Configs) -> dict[str, Any]:
+    values = {key: int(text) if _NUMBER.fullmatch(text) else text for key, text in configs.own.items()}
+    return {"configs": values} if values else {}
+
+
+def _services(found: Security, export: Export) -> dict[str, Any]:
+    export.left_out += [f"the quota of {entity_text(each)}" for each in found.other_quotas]
+    if found.acls is None:
+        users = sorted({*found.mechanisms, *found.quotas})
+        export.left_out += [f"the user {name}, because the cluster has no authorizer" for name in users]
+        return {}
+    acls = defaultdict[str, set[Acl]](set)
+    for acl in found.acls:
+        acls[acl.principal.removeprefix("User:")].add(acl)
+    services, variables = {}, set[str]()
+    for name in sorted({*acls, *found.mechanisms, *found.quotas}):
+        fields: dict[str, Any] = service_fields(name, acls[name])
+        if limits := found.quotas.get(name):
+            fields["quotas"] = {key: int(value) if value.is_integer() else value for key, value in limits.items()}
+        if mechanisms := found.mechanisms.get(name):
+            stem = _unique(re.sub(r"[^A-Z0-9]+", "_", name.upper()), variables)
+            fields["password"] = {"variable": f"PASSWORD_OF_{stem}"}
+            if len(mechanisms) < len(ScramMechanism):
+                fields["password"]["mechanisms"] = [each.sasl_name for each in mechanisms]
+        if _gives_entries(name, fields, acls[name]):
+            services[name] = fields
+        else:
+            export.left_out.append(f"the principal {name!r}, whose name or ACLs a file cannot declare")
+    return services
+
+
+def _gives_entries(name: str, fields: Mapping[str, Any], acls: set[Acl]) -> bool:
+    """`apply` would remove each entry of a service that the file does not give back."""
+    with suppress(ConfigError):
+        [(key, value)] = read_yaml(_as_yaml({name: fields or {"acls": []}}), "").entries()
+        return read_service(key, value, Path()).acls == acls
+    return False
+
+
+def _subjects(registry: SchemaRegistry, directory: str, export: Export) -> dict[str, Any]:
+    def read(name: str) -> tuple[str, list[SchemaVersion], list[bool]]:
+        level, versions = (
+            registry.compatibility(name),
+            [registry.version(name, each) for each in registry.versions(name)],
+        )
+        return level, versions, _find_breaking(registry, level, versions)
+
+    names = registry.subjects()
+    found = dict(zip(names, in_threads(read, names), strict=True))
+    positions = {(name, each.version): number for name in names for number, each in enumerate(found[name][1], 1)}
+
+    def references_of(version: SchemaVersion) -> dict[str, tuple[str, int]]:
+        context = context_of(version.subject)
+        return {
+            each.name: (each.subject if context_of(each.subject) else context + each.subject, each.version)
+            for each in version.schema.references
+        }
+
+    while broken := [
+        name for name in found if any(set(references_of(each).values()) - positions.keys() for each in found[name][1])
+    ]:
+        export.left_out += [f"the subject {name}, which imports a deleted schema" for name in broken]
+        found = {name: each for name, each in found.items() if name not in broken}
+        positions = {key: number for key, number in positions.items() if key[0] in found}
+    subjects, stems = {}, set[str]()
+    for name, (level, versions, breaking) in found.items():
+        stem, schemas = _unique(re.sub(r"[^\w.-]+", "_", name, flags=re.ASCII)[:_STEM_CHARS_MAX], stems), list[Any]()
+        for version, is_breaking in zip(versions, breaking, strict=True):
+            file = f"{directory}/{stem}.v{version.version}{_SUFFIXES[version.schema.schema_type]}"
+            export.schema_files[file] = version.schema.text
+            references = {key: f"{each[0]}@{positions[each]}" for key, each in references_of(version).items()}
+            details = {key: value for key, value in (("references", references), ("breaking", is_breaking)) if value}
+            schemas.append({"file": file, **details} if details else file)
+        subjects[name] = {"compatibility": level, "schemas": schemas}
+    return subjects
+
+
+def _find_breaking(registry: SchemaRegistry, level: str, versions: list[SchemaVersion]) -> list[bool]:
+    """Return for each version whether the present level would refuse it. An earlier level may have allowed it."""
+    if len(versions) < 2:
+        return [False] * len(versions)
+    breaking, parsed = [], list[TypedSchema]()
+    try:
+        for version in versions:
+            new = parse_stored(registry, version)
+            breaking.append(bool(conflicts_of(level, new, compared_versions(level, parsed))))
+            parsed.append(new)
+    except InvalidSchema:
+        breaking += [True] * (len(versions) - len(breaking))
+    return breaking
+
+
+def _unique(stem: str, taken: set[str]) -> str:
+    """Some file systems ignore case."""
+    name, number = stem, 1
+    while name.lower() in taken:
+        number += 1
+        name = f"{stem}_{number}"
+    taken.add(name.lower())
+    return name
+
+
+def _as_yaml(content: Mapping[str, Any]) -> str:
+    dumper = yaml.CSafeDumper if yaml.__with_libyaml__ else yaml.SafeDumper
+    filled = {key: value for key, value in content.items() if value}
+    return str(
+        yaml.dump(filled, Dumper=dumper, sort_keys=False, allow_unicode=True, default_flow_style=None, width=120)
+    )

@@ -1,0 +1,155 @@
+"""Compares the declared topics, services and queues with the state of a cluster. No I/O.
+
+A plan depends only on the two, so after an interruption the next plan has exactly the steps that are left.
+"""
+
+import shlex
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping
+
+from client.admin.admin import ConfigResource, ResourceType
+from client.network.metadata import TopicMetadata
+from client.wording import count
+from cluster.security.acls import WILDCARD, Acl, PatternType, Permission
+from cluster.security.principals import user
+from tools.declared.model import Declaration, Service, Topic
+from tools.declared.plan import (
+    AddAcls,
+    AddPartitions,
+    CreateTopic,
+    Plan,
+    RemoveAcls,
+    Risk,
+    SetConfig,
+    SetPassword,
+    SetQuotas,
+    Step,
+)
+from tools.declared.risks import consequence_of, is_same
+from tools.declared.state import ClusterState, Configs, Security
+from tools.security.acl_rules import operation_name
+
+
+def plan_cluster(declared: Declaration, state: ClusterState) -> Plan:
+    plan = Plan(omitted=[f"topic {name}" for name in state.topics if name not in declared.topics])
+    for name, topic in declared.topics.items():
+        if name in state.topics:
+            _plan_partitions(plan, name, topic, state.topics[name])
+            resource = ConfigResource(ResourceType.TOPIC, name)
+            _plan_configs(plan, resource, topic.configs, state.topic_configs[name], is_in_use=True)
+        else:
+            plan.steps.append(Step("topic", name, _creation_text(topic), CreateTopic(name, topic)))
+    for name, configs in declared.queues.items():
+        resource = ConfigResource(ResourceType.GROUP, name)
+        _plan_configs(plan, resource, configs, state.queue_configs[name], is_in_use=name in state.groups)
+    if declared.services:
+        _plan_services(plan, declared.services, state.security)
+    return plan
+
+
+def _creation_text(topic: Topic) -> str:
+    sizes = (
+        count(number, noun) for number, noun in ((topic.partitions, "partition"), (topic.replicas, "replica")) if number
+    )
+    details = ", ".join((*sizes, *(f"{key}={value}" for key, value in topic.configs.items())))
+    return f"create with {details}" if details else "create"
+
+
+def _plan_partitions(plan: Plan, name: str, topic: Topic, found: TopicMetadata) -> None:
+    present, wanted = len(found.partitions), topic.partitions or len(found.partitions)
+    if wanted > present:
+        risk = Risk(f"{name}/partitions={wanted}", "most keys move to another partition, and lose their order")
+        plan.steps.append(Step("topic", name, f"partitions {present} -> {wanted}", AddPartitions(name, wanted), risk))
+    elif wanted < present:
+        plan.refusals.append(
+            f"topic {name} has {present} partitions, which cannot be reduced to {wanted} -> declare {present}, or "
+            f"declare a new topic and copy the records: blumfeld replay {name} --to NEW --send"
+        )
+    factors = sorted({len(each.replicas) for each in found.partitions.values()})
+    if topic.replicas is not None and factors != [topic.replicas]:
+        plan.refusals.append(
+            f"topic {name} has a replication factor of {' and '.join(map(str, factors))}, not {topic.replicas}, and "
+            f"apply moves no data -> "
+            f"first name {topic.replicas} brokers in: blumfeld topic reassign {name} --to IDS"
+        )
+
+
+def _plan_configs(
+    plan: Plan, resource: ConfigResource, wanted: Mapping[str, str], found: Configs, *, is_in_use: bool
+) -> None:
+    kind, name = "topic" if resource.type is ResourceType.TOPIC else "queue", resource.name
+    plan.omitted += [f"{kind} {name}: {key}={value}" for key, value in found.own.items() if key not in wanted]
+    for key, value in wanted.items():
+        if key in found.own and is_same(key, found.own[key], value):
+            continue
+        old = found.values.get(key)
+        text = f"{key} {shlex.quote(old or '')}{'' if key in found.own else ' (inherited)'} -> {shlex.quote(value)}"
+        consequence = consequence_of(key, old, value) if is_in_use else None
+        risk = Risk(f"{name}/{key}={value}", consequence) if consequence else None
+        plan.steps.append(Step(kind, name, text, SetConfig(resource, key, value), risk))
+
+
+def _plan_services(plan: Plan, services: Mapping[str, Service], found: Security) -> None:
+    if found.acls is None:
+        plan.refusals.append(
+            "the cluster has no authorizer, so it cannot enforce the permissions of the services -> set "
+            "authorizer.class.name on its nodes, or pass --skip services"
+        )
+        return
+    by_principal = defaultdict[str, set[Acl]](set)
+    for acl in found.acls:
+        by_principal[acl.principal].add(acl)
+    allowed = {acl.principal for acl in found.acls if acl.permission is Permission.ALLOW}
+    others = (by_principal.keys() | map(user, (*found.mechanisms, *found.quotas))) - set(map(user, services))
+    plan.omitted += [f"user {each.removeprefix('User:')}" for each in sorted(others)]
+    for name, service in services.items():
+        _plan_user(plan, name, service, found)
+        has_permissions = bool(allowed if name == WILDCARD else {user(name), user(WILDCARD)} & allowed)
+        _plan_acls(plan, name, service.acls, by_principal[user(name)], has_permissions=has_permissions)
+
+
+def _plan_user(plan: Plan, name: str, service: Service, found: Security) -> None:
+    wanted = service.password.mechanisms if service.password else ()
+    if missing := [each for each in wanted if each not in found.mechanisms.get(name, ())]:
+        text = f"set the password for {' and '.join(each.sasl_name for each in missing)}"
+        plan.steps.append(Step("service", name, text, SetPassword(name, missing)))
+    quotas = found.quotas.get(name, {})
+    plan.omitted += [
+        f"service {name}: {key}={value:.15g}" for key, value in quotas.items() if key not in service.quotas
+    ]
+    if changed := {key: value for key, value in service.quotas.items() if quotas.get(key) != value}:
+        text = f"set {', '.join(f'{key}={value:.15g}' for key, value in changed.items())}"
+        plan.steps.append(Step("service", name, text, SetQuotas(name, changed)))
+
+
+def _plan_acls(plan: Plan, name: str, wanted: frozenset[Acl], found: set[Acl], *, has_permissions: bool) -> None:
+    for resource, acls in _by_resource(wanted - found):
+        is_taken_away = has_permissions and acls[0].permission is Permission.DENY
+        risk = Risk(f"{name}/deny:{resource}", "requests that succeed today can be denied") if is_taken_away else None
+        plan.steps.append(Step("service", name, _entries_text(resource, acls), AddAcls(acls), risk))
+    for resource, acls in _by_resource(found - wanted):
+        is_allowing = acls[0].permission is Permission.ALLOW
+        consequence = "the service loses this permission" if is_allowing else "requests that are denied can succeed"
+        risk = Risk(f"{name}/remove:{resource}", consequence)
+        plan.steps.append(Step("service", name, f"remove: {_entries_text(resource, acls)}", RemoveAcls(acls), risk))
+
+
+def _by_resource(acls: Iterable[Acl]) -> list[tuple[str, list[Acl]]]:
+    """Group the entries that differ only in their operation. A resource is named like `topic:orders`."""
+    groups = defaultdict[tuple[object, ...], list[Acl]](list)
+    for acl in sorted(acls):
+        groups[acl.resource_type, acl.resource_name, acl.pattern_type, acl.permission, acl.host].append(acl)
+    return [(_resource_text(each[0]), each) for each in groups.values()]
+
+
+def _resource_text(acl: Acl) -> str:
+    return (
+        f"{acl.resource_type.name.lower()}:{acl.resource_name}{WILDCARD * (acl.pattern_type is PatternType.PREFIXED)}"
+    )
+
+
+def _entries_text(resource: str, acls: Collection[Acl]) -> str:
+    first = next(iter(acls))
+    operations = ", ".join(operation_name(each.operation) for each in acls)
+    host = "" if first.host == WILDCARD else f" from {first.host}"
+    return f"{first.permission.name.lower()} {operations} on {resource.replace(':', ' ', 1)}{host}"

@@ -1,0 +1,142 @@
+"""Reads what a cluster has of the things that a file can declare. It uses only APIs that Apache Kafka has too."""
+
+from collections.abc import Awaitable, Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Final, TypeVar
+
+from client.admin.admin import ConfigEntry, ConfigResource, ConfigSource, ResourceType
+from client.errors import failure
+from client.network.metadata import TopicMetadata
+from cluster.errors import ErrorCode, KafkaError
+from cluster.metadata.mirroring import MIRROR_KEY_PREFIX
+from cluster.metadata.remote_log import COPIES_MARK, UNFINISHED_RESTORE
+from cluster.metadata.topic_names import INTERNAL_TOPICS, MIRROR_LEDGER, REPLAY_LEDGER, SCHEMAS
+from cluster.security.acls import Acl
+from cluster.security.scram import ScramMechanism
+from cluster.wire.messages.configs import ListConfigResourcesRequest
+from tools.declared.model import Declaration
+from tools.reports.removals import RemovalAdmin
+from tools.security.users import list_users
+
+T = TypeVar("T")
+
+#: The cluster, the registry and the tools create these topics themselves.
+UNMANAGED_TOPICS: Final = INTERNAL_TOPICS | {SCHEMAS, MIRROR_LEDGER, REPLAY_LEDGER}
+#: Tools keep their state in the configs whose keys begin with these texts.
+_STATE_KEYS: Final = (
+    *(MIRROR_KEY_PREFIX, COPIES_MARK, UNFINISHED_RESTORE),
+    *("leader.replication.throttled.replicas", "follower.replication.throttled.replicas"),
+)
+#: The client has no name for the source of a group's own config.
+_OWN_SOURCES: Final = (ConfigSource.TOPIC, ConfigSource.UNKNOWN)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Configs:
+    """The configs of a topic or a group."""
+
+    #: The values that apply, including the inherited ones.
+    values: Mapping[str, str] = field(default_factory=dict)
+    own: Mapping[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Security:
+    #: None if the cluster has no authorizer.
+    acls: Collection[Acl] | None = ()
+    mechanisms: Mapping[str, Collection[ScramMechanism]] = field(default_factory=dict)
+    #: The limits that apply to one user, whatever the client id.
+    quotas: Mapping[str, Mapping[str, float]] = field(default_factory=dict)
+    #: The entities of all other quotas.
+    other_quotas: Sequence[Mapping[str, str | None]] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ClusterState:
+    """A section that the declaration lacks is not read, so that the user needs no permission for it."""
+
+    topics: Mapping[str, TopicMetadata] = field(default_factory=dict)
+    #: Of the declared topics that exist.
+    topic_configs: Mapping[str, Configs] = field(default_factory=dict)
+    security: Security = Security()
+    queue_configs: Mapping[str, Configs] = field(default_factory=dict)
+    #: The groups that have members or offsets.
+    groups: Collection[str] = ()
+
+
+class StateReader(RemovalAdmin):
+    """The methods raise KafkaError."""
+
+    async def read_state(self, declared: Declaration) -> ClusterState:
+        topics = await self.read_topics() if declared.topics else {}
+        return ClusterState(
+            topics=topics,
+            topic_configs=await self.read_configs(ResourceType.TOPIC, declared.topics.keys() & topics.keys()),
+            security=await self.read_security(declared) if declared.services else Security(),
+            queue_configs=await self.read_configs(ResourceType.GROUP, declared.queues),
+            groups={each.group_id for each in await self.list_groups()} if declared.queues else (),
+        )
+
+    async def read_topics(self) -> dict[str, TopicMetadata]:
+        return {each.name: each for each in await self.list_topics() if each.name not in UNMANAGED_TOPICS}
+
+    async def read_configs(self, kind: ResourceType, names: Collection[str]) -> dict[str, Configs]:
+        described = await self.describe_configs([ConfigResource(kind, name) for name in sorted(names)])
+        return {resource.name: _configs_of(entries) for resource, entries in described.items()}
+
+    async def read_security(self, declared: Declaration | None = None) -> Security:
+        """Without a declaration, read everything. Hosted clusters may refuse to describe users or quotas."""
+        services = None if declared is None else declared.services.values()
+        has_users = services is None or any(each.password for each in services)
+        has_quotas = services is None or any(each.quotas for each in services)
+        users = await list_users(self) if has_users else {}
+        of_users, others = {}, []
+        for quota in await self.describe_client_quotas() if has_quotas else ():
+            if (user := quota.entity.get("user")) is not None and len(quota.entity) == 1:
+                of_users[user] = quota.limits
+            else:
+                others.append(quota.entity)
+        return Security(
+            acls=await _unless(ErrorCode.SECURITY_DISABLED, self.describe_acls()),
+            mechanisms={name: [each.mechanism for each in infos] for name, infos in users.items()},
+            quotas=of_users,
+            other_quotas=others,
+        )
+
+    async def list_configured_groups(self) -> list[str] | None:
+        """Return None for Apache Kafka before 4.1, which cannot list them."""
+
+        async def attempt() -> list[str]:
+            request = ListConfigResourcesRequest(resource_types=[ResourceType.GROUP])
+            response = await self._call(None, request, deadline)
+            if response.error_code != ErrorCode.NONE:
+                raise failure(response.error_code, "the configs of groups")
+            return [
+                each.resource_name for each in response.config_resources if each.resource_type == ResourceType.GROUP
+            ]
+
+        deadline = self._cluster.deadline()
+        return await _unless(ErrorCode.UNSUPPORTED_VERSION, self._cluster.retrying(attempt, deadline))
+
+
+def _configs_of(entries: Sequence[ConfigEntry] | KafkaError) -> Configs:
+    if isinstance(entries, KafkaError):
+        raise entries
+    known = [each for each in entries if each.value is not None]
+    return Configs(
+        values={each.name: each.value or "" for each in known},
+        own={
+            each.name: each.value or ""
+            for each in known
+            if each.source in _OWN_SOURCES and not each.name.startswith(_STATE_KEYS)
+        },
+    )
+
+
+async def _unless(code: ErrorCode, call: Awaitable[T]) -> T | None:
+    try:
+        return await call
+    except KafkaError as error:
+        if error.code is not code:
+            raise
+        return None

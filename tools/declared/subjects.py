@@ -1,0 +1,192 @@
+"""Compares the declared subjects with a schema registry, and registers what it lacks. All methods block."""
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from typing import Final, TypeVar
+
+from client.schemas import format as formats
+from client.schemas.format import InvalidSchema, Schema
+from client.schemas.registry import SchemaReference, SchemaRegistry, SchemaRegistryError, SchemaText, SchemaVersion
+from tools.declared.model import Reference, SchemaFile, Subject
+from tools.declared.plan import Plan, RegisterSchema, SetCompatibility, Step
+
+T = TypeVar("T")
+R = TypeVar("R")
+
+_THREADS: Final = 8
+_NO_CHECKS: Final = "NONE"
+#: A schema with its format.
+TypedSchema = tuple[str, Schema]
+
+
+class Subjects:
+    """The methods raise SchemaRegistryError."""
+
+    def __init__(self, registry: SchemaRegistry, declared: Mapping[str, Subject]) -> None:
+        self._registry = registry
+        self._declared = declared
+        #: The version of each declared schema that the registry is known to have.
+        self._versions: dict[Reference, int] = {}
+
+    def plan(self) -> Plan:
+        self._versions = {}
+        existing = set(self._registry.subjects())
+        plan = Plan(omitted=[f"subject {name}" for name in sorted(existing - self._declared.keys())])
+        for names in self._layers():
+            for each in in_threads(lambda name: self._plan_subject(name, exists=name in existing), names):
+                plan.steps += each.steps
+                plan.refusals += each.refusals
+                plan.omitted += each.omitted
+        return plan
+
+    def take(self, action: SetCompatibility | RegisterSchema) -> None:
+        """Carry out a step of the last plan, in that plan's order."""
+        if isinstance(action, SetCompatibility):
+            self._registry.set_compatibility(*action)
+            return
+        name, text = action.schema.subject, self._text_of(action.schema)
+        assert text is not None, "a plan registers the imported schemas first"
+        self._registry.register(name, text)
+        self._versions[action.schema] = self._registry.look_up(name, text).version
+
+    def _layers(self) -> list[list[str]]:
+        """Group the subjects so that each imports only from earlier groups."""
+        depths: dict[str, int] = {}
+        layers: dict[int, list[str]] = {}
+        for name, subject in self._declared.items():
+            imported = (depths[each.subject] for schema in subject.schemas for each in schema.references.values())
+            depths[name] = 1 + max(imported, default=0)
+            layers.setdefault(depths[name], []).append(name)
+        return [layers[depth] for depth in sorted(layers)]
+
+    def _plan_subject(self, name: str, *, exists: bool) -> Plan:
+        subject, plan = self._declared[name], Plan()
+        schemas = [Reference(name, position) for position in range(len(subject.schemas))]
+        versions = self._registry.versions(name) if exists else []
+        for each in schemas if exists else ():
+            self._look_up(each)
+        found = [self._versions[each] for each in schemas if each in self._versions]
+        missing = [each for each in schemas if each not in self._versions]
+        if missing != schemas[len(found) :]:
+            plan.refusals.append(
+                f"subject {name} lacks {self._file(missing[0]).name}, but has a later schema of the file, so it would "
+                "become the latest version -> restore the earlier text of that schema, or remove it from the file"
+            )
+            return plan
+        if found and not missing and (newer := [each for each in versions if each > found[-1]]):
+            plan.omitted.append(f"subject {name}: the newer version {', '.join(map(str, newer))}")
+        if missing or subject.compatibility:
+            self._plan_versions(plan, name, missing, versions)
+        return plan
+
+    def _plan_versions(self, plan: Plan, name: str, missing: Sequence[Reference], versions: Sequence[int]) -> None:
+        level = present = self._registry.compatibility(name)
+
+        def set_level(new: str) -> None:
+            nonlocal level
+            if new != level:
+                plan.steps.append(Step("subject", name, f"compatibility {level} -> {new}", SetCompatibility(name, new)))
+            level = new
+
+        wanted = self._declared[name].compatibility or present
+        for count, each in enumerate(missing):
+            file = self._file(each)
+            set_level(_NO_CHECKS if file.is_breaking else wanted)
+            # The registry can judge only against the versions and the level that it has now.
+            is_for_registry = not count and (level == present or not versions)
+            text = self._text_of(each) if is_for_registry else None
+            try:
+                conflicts = self._ask(name, text) if text else self._compare(each, level, versions, missing[:count])
+            except InvalidSchema as error:
+                plan.refusals.append(f"subject {name}: {file.name} is not a valid schema: {error}")
+                return
+            if conflicts:
+                advice = f"correct the schema, or declare it as {{file: {file.name}, breaking: true}}"
+                plan.refusals.append(
+                    f"subject {name}: {file.name} is not {level} compatible: {conflicts[0]} -> {advice}"
+                )
+            plan.steps.append(Step("subject", name, f"register {file.name}", RegisterSchema(each)))
+        set_level(wanted)
+
+    def _look_up(self, schema: Reference) -> None:
+        if (text := self._text_of(schema)) is None:
+            return
+        try:
+            self._versions[schema] = self._registry.look_up(schema.subject, text).version
+        except SchemaRegistryError as error:
+            # The validation reports an invalid schema.
+            if error.status not in (404, 422):
+                raise
+
+    def _ask(self, name: str, text: SchemaText) -> list[str]:
+        try:
+            return self._registry.check(name, text)
+        except SchemaRegistryError as error:
+            if error.status == 422:
+                raise InvalidSchema(str(error)) from None
+            if error.status != 404:
+                raise
+        # Some registries validate nothing for a new subject.
+        formats.parse(text.schema_type, text.text, self._registry.imports(text, name))
+        return []
+
+    def _compare(self, new: Reference, level: str, versions: Sequence[int], planned: Sequence[Reference]) -> list[str]:
+        registry = self._registry
+        earlier: list[int | Reference] = [*versions, *planned]
+        compared = (
+            self._parse(each)
+            if isinstance(each, Reference)
+            else parse_stored(registry, registry.version(new.subject, each))
+            for each in formats.compared_versions(level, earlier)
+        )
+        return conflicts_of(level, self._parse(new), compared)
+
+    def _parse(self, schema: Reference) -> TypedSchema:
+        imports: dict[str, str] = {}
+
+        def add_imports(file: SchemaFile) -> None:
+            for name, reference in file.references.items():
+                if name not in imports:
+                    add_imports(self._file(reference))
+                    imports[name] = self._file(reference).text
+
+        add_imports(file := self._file(schema))
+        return file.schema_type, formats.parse(file.schema_type, file.text, imports)
+
+    def _text_of(self, schema: Reference) -> SchemaText | None:
+        """Return None while the registry lacks a schema that this one imports."""
+        file = self._file(schema)
+        if not all(each in self._versions for each in file.references.values()):
+            return None
+        references = [
+            SchemaReference(name, each.subject, self._versions[each]) for name, each in file.references.items()
+        ]
+        return SchemaText(file.schema_type, file.text, references)
+
+    def _file(self, schema: Reference) -> SchemaFile:
+        return self._declared[schema.subject].schemas[schema.position]
+
+
+def parse_stored(registry: SchemaRegistry, version: SchemaVersion) -> TypedSchema:
+    """Raises InvalidSchema and SchemaRegistryError."""
+    text, subject = version.schema, version.subject
+    return text.schema_type, formats.parse(text.schema_type, text.text, registry.imports(text, subject), strict=False)
+
+
+def conflicts_of(level: str, new: TypedSchema, compared: Iterable[TypedSchema]) -> list[str]:
+    """Return why a registry would refuse `new` after these versions. Raises InvalidSchema."""
+    for old_type, old in compared:
+        if old_type != new[0]:
+            return [f"an earlier version is {old_type}, not {new[0]}"]
+        if found := formats.conflicts(level, new[1], old):
+            return found
+    return []
+
+
+def in_threads(call: Callable[[T], R], items: Iterable[T]) -> list[R]:
+    """A registry takes one subject in each request, so several requests run at a time."""
+    pool = ThreadPoolExecutor(_THREADS)
+    try:
+        return list(pool.map(call, items))
+    finally:
+        pool.shutdown(cancel_futures=True)
