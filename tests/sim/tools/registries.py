@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from client.admin.admin import NewTopic
 from client.network.client import Cluster
+from client.schemas import format
 from node.registry.app import App
 from node.registry.server import _refresh
 from node.registry.settings import RegistrySettings
@@ -64,6 +65,10 @@ class History:
         self.removals = []
 
     def note_id(self, id, text):
+        if "map_entry" in text:
+            # By id, such a file has placeholders at the same indexes.
+            schema = format.parse("PROTOBUF", text)
+            text = schema.text_with(schema.indexes()[0])
         assert self.texts.setdefault(id, text) == text, f"registry: id {id} was {self.texts[id]}, and is {text}"
 
     def check_versions(self):
