@@ -27,7 +27,7 @@ from cli.main import main
 from client.schemas.format import parse
 from client.schemas.records.as_json import JsonDecoder
 from tests.e2e.harness import free_ports
-from tests.unit.node.registry.protobuf_files import WRITERS, Box
+from tests.unit.node.registry.protobuf_files import JAVA_NORMALIZING, WRITERS, Box
 
 pytestmark = pytest.mark.release
 
@@ -129,7 +129,13 @@ def test_confluents_serializer_is_read_right_whoever_has_registered_its_file(clu
             f"{url}/subjects/{topic}-value/versions{first.query}", json=box.request(first), trust_env=False
         ).raise_for_status()
         serialize = ProtobufSerializer(lid, SchemaRegistryClient({"url": url}), conf)
-        data = serialize(lid(lid="red"), serialization.SerializationContext(topic, "value"))
+        context = serialization.SerializationContext(topic, "value")
+        if not registers and (first.spelling == "source" or first == JAVA_NORMALIZING):
+            with pytest.raises(Exception, match="let this client register it once"):
+                serialize(lid(lid="red"), context)
+            registering = conf | {"auto.register.schemas": True}
+            ProtobufSerializer(lid, SchemaRegistryClient({"url": url}), registering)(lid(), context)
+        data = serialize(lid(lid="red"), context)
         decoded = JsonDecoder(SchemaRegistry(url), "value").decode(data, (), topic)
         assert (decoded.text, decoded.subject) == ('{"lid":"red"}', f"{topic}-value"), first
 

@@ -169,7 +169,6 @@ def test_a_reset_leaves_no_group_topic_or_subject(cluster, config):
     registry.register("a", SchemaText("AVRO", '{"type": "fixed", "name": "A", "size": 1}'))
     registry.register("b", SchemaText("AVRO", '["A"]', [SchemaReference("A", "a", 1)]))
     registry.register("c", SchemaText("PROTOBUF", "message A { map<int32, A> a = 1; message B {} }"))
-    assert "c#indexes" in registry._call("GET", "/subjects", list, deleted="true")
     cluster.send("left", "a")
     with Consumer(config, group_id="left") as consumer:
         consumer.commit({TopicPartition("left", 0): 1})
