@@ -42,6 +42,10 @@ async def check_settings(admin: Admin, resource: ConfigResource, values: Mapping
                 f"all brokers use one value of {agreed[0]}, so it cannot be set for broker {resource.name} alone -> "
                 "set it for all brokers"
             )
+        # Brokers store any key, so one that they do not know may still be set.
+        for key in (key for key, value in values.items() if value is None and key not in BROKER_KEYS):
+            if (stored := await _keys_of(admin, resource)) is not None and key not in stored:
+                raise ConfigError(f"the brokers have no setting {key}{did_you_mean(key, BROKER_KEYS)}")
         return
     if resource.type is ResourceType.TOPIC:
         check_cleanup(resource.name, values)
@@ -52,9 +56,9 @@ async def check_settings(admin: Admin, resource: ConfigResource, values: Mapping
                 raise ConfigError(f"{resource.name} has no setting {key}{did_you_mean(key, known)}")
 
 
-async def _keys_of(admin: Admin, resource: ConfigResource) -> list[str]:
-    """Return nothing if they cannot be read. The change itself then reports the cause."""
+async def _keys_of(admin: Admin, resource: ConfigResource) -> list[str] | None:
+    """Return None if they cannot be read. The change itself then reports the cause."""
     with suppress(KafkaError):
         if not isinstance(entries := (await admin.describe_configs([resource]))[resource], KafkaError):
             return [each.name for each in entries]
-    return []
+    return None
