@@ -2,6 +2,7 @@
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from typing import Any
 
 from client.producer.producer import Producer
 from client.producer.sender import INTERRUPTED_FLUSH_MS
@@ -18,13 +19,13 @@ async def closing_soon(producer: Producer) -> AsyncIterator[Producer]:
             raise
 
 
-async def flush_quietly(producer: Producer) -> None:
+async def flush_quietly(producer: Producer[Any, Any]) -> None:
     """Flush without raising failed records, also inside an `except` clause. The caller must check `counters`."""
     await producer._flush_within(None)
     producer._sender.failures.take()
 
 
-async def close_quietly(producer: Producer, timeout_ms: int | None = None) -> None:
+async def close_quietly(producer: Producer[Any, Any], timeout_ms: int | None = None) -> None:
     """See `flush_quietly`."""
     await producer._close(timeout_ms)
     producer._sender.failures.take()
