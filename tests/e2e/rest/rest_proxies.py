@@ -30,7 +30,8 @@ class Proxy:
 
     def topic(self, *options):
         name = uuid.uuid4().hex
-        blumfeld("topic", "create", name, "-p", "1", *options, "--dir", str(self.directory))
+        partitions = () if "-p" in options else ("-p", "1")
+        blumfeld("topic", "create", name, *partitions, *options, "--dir", str(self.directory))
         return name
 
     def post(self, topic, records, format_name="json", **fields):
