@@ -119,16 +119,18 @@ class Subjects:
                 raise
 
     def _ask(self, name: str, text: SchemaText) -> list[str]:
+        conflicts = None
         try:
-            return self._registry.check(name, text)
+            conflicts = self._registry.check(name, text)
         except SchemaRegistryError as error:
             if error.status == 422:
                 raise InvalidSchema(str(error)) from None
             if error.status != 404:
                 raise
-        # Some registries validate nothing for a new subject.
-        formats.parse(text.schema_type, text.text, self._registry.imports(text, name))
-        return []
+        # Some registries validate nothing for a new subject, and others call an invalid schema incompatible.
+        if conflicts != []:
+            formats.parse(text.schema_type, text.text, self._registry.imports(text, name))
+        return conflicts or []
 
     def _compare(self, new: Reference, level: str, versions: Sequence[int], planned: Sequence[Reference]) -> list[str]:
         registry = self._registry

@@ -123,7 +123,7 @@ def test_after_an_interruption_a_second_run_completes_the_work_and_a_third_chang
     ("mistake", "words", "exit_code"),
     [
         ({"topics": {"new": None, "z": {"configs": {"retention.msec": 1}}}}, "retention.msec", 1),
-        ({"topics": {"new": None, "z": {"replicas": 2}}}, "replication factor", 1),
+        ({"topics": {"new": None, "z": {"replicas": 2}}}, "INVALID_REPLICATION_FACTOR z", 1),
         ({"queues": {"z": {"configs": {"share.delivery.count.limit": "many"}}}}, "share.delivery.count.limit", 1),
         ({"services": {"z": {"quotas": {"connection_creation_rate": 1}}}}, "connection_creation_rate", 1),
         ({"services": {"z": {"password": {"variable": "UNSET"}}}}, "set the variable UNSET", 2),

@@ -55,7 +55,7 @@ def test_the_fixtures_restore_the_declared_state_and_suggest_the_missing_line(tm
 
 def test_run_gives_its_command_the_permissions_of_a_declared_service(file):
     command = f"{sys.executable} -m blumfeld"
-    script = f"echo tea | {command} produce orders -p 1 && echo written && {command} consume orders -e"
+    script = f"echo tea | {command} produce orders -p 1 && echo written && {command} consume orders --from beginning -e"
     done = blumfeld("run", "-n", "1", "--secure", "--file", file, "--user", "shop", "sh", "-c", script, check=False)
     assert (done.returncode, done.stdout) == (4, "written\n"), done.stderr
     assert 'read: ["orders"]' in done.stderr
@@ -71,6 +71,6 @@ def test_up_applies_the_file_and_stops_the_cluster_if_a_step_needs_a_confirmatio
         blumfeld("down", *place)
         (tmp_path / "blumfeld.yaml").write_text(FILE.replace("partitions: 2", "partitions: 3"))
         assert "most keys move" in blumfeld(*up, check=False).stderr
-        assert "stopped" in blumfeld("topic", "list", *place, check=False).stderr
+        assert "Connection refused" in blumfeld("topic", "list", *place, check=False).stderr
     finally:
         blumfeld("down", *place, check=False)

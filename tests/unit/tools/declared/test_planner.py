@@ -1,4 +1,4 @@
-"""A step that can lose records, move keys or remove a permission needs a confirmation, and a harmless one needs none."""
+"""A step that can lose records, move keys or remove a permission needs a confirmation, and no other step does."""
 
 import json
 from dataclasses import replace
