@@ -41,6 +41,7 @@ nav:
   - Using:
       - docs/client.md
       - docs/queues.md
+      - docs/apply.md
       - docs/schemas.md
       - docs/schema-records.md
       - docs/rest-proxy.md

@@ -8,7 +8,7 @@ OLD_BUILD := $(ROOT)/$(MEASURED)-$(if $(OLD),$(shell git rev-parse --short --ver
 RUN := cd $(ROOT) && .venv/bin/python
 MEASURE := cd $(ROOT) && PYTHONPATH=. BENCH_COMMAND=$(ROOT)/$(MEASURED)/bin/blumfeld .venv/bin/python
 # Several of these measure code that they import, so all run the tuned build in .venv.
-SCRIPTS := brokers clients faults rest-proxy scale search suites transports worker
+SCRIPTS := apply brokers clients faults rest-proxy scale search suites transports worker
 
 MAKEFLAGS += --no-print-directory
 unexport PYTHONDONTWRITEBYTECODE
@@ -39,6 +39,8 @@ profile: MEASURED := build/compiled
 profile: measured
 	@cd $(ROOT) && BENCH_COMMAND=$(ROOT)/$(MEASURED)/bin/blumfeld .venv/bin/python bench/profiles.py $(if $(PICK),--pick $(PICK))
 
+## `blumfeld apply` with 1,000 topics, 200 services and 200 subjects; OPTIONS=multiples
+apply:
 ## one broker on a machine, compared with two
 brokers:
 ## the Python client, compared with three others; OPTIONS=--help

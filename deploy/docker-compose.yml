@@ -84,6 +84,16 @@ services:
     ports:
       - "127.0.0.1:${REGISTRY_PORT:-18081}:8081"
 
+  # DECLARED=/path/to/directory docker compose run --rm apply
+  apply:
+    image: blumfeld
+    pull_policy: never
+    profiles: [apply]
+    entrypoint: [blumfeld, apply, /declared/blumfeld.yaml, --skip, services, --timeout, 60s, -b, "node-1:9092,node-2:9092,node-3:9092", --registry, "http://schema-registry:8081"]
+    command: [--format, text]
+    volumes:
+      - ${DECLARED:-.}:/declared:ro
+
 volumes:
   data-1:
   data-2:

@@ -11,6 +11,7 @@ import click
 from cli import failures
 from cli.failures import EXIT_DRIFT, EXIT_USAGE, CommandFailed
 from cli.output import as_json, count
+from cli.schema.options import check_cluster_of
 from cli.schema.run import registry_errors
 from cli.terminal import echo, shell_word
 from client.schemas.registry import SchemaRegistryError
@@ -47,7 +48,9 @@ def apply(
     is_check: bool,
     style: str,
 ) -> None:
-    attempt = _Attempt(read_file(path).without(skipped), registry, style, is_check=is_check)
+    if (declared := read_file(path).without(skipped)).subjects:
+        check_cluster_of(registry)
+    attempt = _Attempt(declared, registry, style, is_check=is_check)
     plan = _run(attempt.run(confirmed))
     if not (is_check or plan.refusals or attempt.is_applied) and style == "text" and sys.stdin and sys.stdin.isatty():
         for step, risk in plan.unconfirmed(confirmed):
@@ -85,9 +88,9 @@ class _Attempt:
             if self._style == "text" and plan != self._shown:
                 _show(plan)
                 self._shown = plan
+            _warn_of_unused(confirmed, plan)
             try:
                 if not (self._is_check or plan.refusals or any(plan.unconfirmed(confirmed))):
-                    _warn_of_unused(confirmed, plan)
                     await self._carry_out(admin, plan)
             finally:
                 if self._style == "json":

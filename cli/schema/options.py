@@ -69,17 +69,18 @@ def _chosen_registry(target: Target, url: str | None, authority_file: Path | Non
     if overrules_variable:
         conflict = f"{context.params['settings_file']} and {URL_VARIABLE} name different schema registries"
         refuse_or_warn(conflict, "unset the variable to use the file's registry, or choose one with --registry")
-    if (uses_file and not url) or from_environment:
-        _check_cluster(registry, context)
+    if context.parent is not None and context.parent.command.name == "schema":
+        check_cluster_of(registry)
     return registry
 
 
-def _check_cluster(registry: RegistryTarget, context: click.Context) -> None:
-    """A `schema` command uses no broker, so named brokers say only whose registry is meant. Raises click.UsageError."""
-    target = registry.target
+def check_cluster_of(registry: RegistryTarget) -> None:
+    """Refuse to change the registry of a file or a variable if other brokers are named. Raises click.UsageError."""
+    target, context = registry.target, click.get_current_context()
+    if registry.url is None or context.params["registry_url"]:
+        return
     in_file = target.file_settings.get("bootstrap.servers", "") if context.params["settings_file"] else ""
-    is_schema_command = context.parent is not None and context.parent.command.name == "schema"
-    if not (is_schema_command and may_change(context) and (in_file or is_on_command_line(context))):
+    if not (may_change(context) and (in_file or is_on_command_line(context))):
         return
     source, servers = context.params["settings_file"], in_file
     if registry.is_from_environment:

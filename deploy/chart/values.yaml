@@ -76,6 +76,15 @@ external:
 # Topics to create if they do not exist: {name: orders, partitions: 6, replicas: 3, configs: {retention.ms: 86400000}}.
 topics: []
 
+# A file of `blumfeld apply`, which is applied after each installation and upgrade. Its services need `auth`.
+apply:
+  # A ConfigMap with the key blumfeld.yaml, and the schema files.
+  configMap: ""
+  # A Secret whose keys are the variables that the file names for passwords.
+  existingSecret: ""
+  # The steps that are confirmed, such as orders/partitions=12.
+  confirm: []
+
 registry:
   enabled: false
   count: 1

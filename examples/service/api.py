@@ -4,10 +4,10 @@ It responds only after the in-sync replicas have stored the job.
 """
 
 import asyncio
-import os
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
+from connection import settings
 from fastapi import FastAPI, HTTPException, Request
 from pydantic import BaseModel
 
@@ -25,13 +25,12 @@ async def send_receipt(record: ConsumerRecord[bytes, Job]) -> None:
 
 @asynccontextmanager
 async def lifespan(app: FastAPI) -> AsyncIterator[None]:
-    servers = os.environ.get("KAFKA_BOOTSTRAP_SERVERS", "127.0.0.1:19092,127.0.0.1:19093,127.0.0.1:19094")
     # One producer serves all requests. Leaving the block flushes it.
-    producer = Producer[str, Job](bootstrap_servers=servers, value_serializer=Json(Job))
-    consumer = Consumer(bootstrap_servers=servers, group_id="receipts", value_deserializer=Json(Job))
+    producer = Producer[str, Job](settings(), value_serializer=Json(Job))
+    consumer = Consumer(settings(), group_id="receipts", value_deserializer=Json(Job))
     async with producer, consumer:
         app.state.producer, app.state.consumer = producer, consumer
-        consumer.subscribe(os.environ.get("QUEUE", "jobs"))
+        consumer.subscribe("jobs")
         receipts = asyncio.create_task(consumer.run(send_receipt))
         try:
             yield
@@ -46,7 +45,7 @@ app = FastAPI(lifespan=lifespan)
 @app.post("/jobs", status_code=202)
 async def queue_job(job: Job, request: Request) -> dict[str, int]:
     try:
-        delivery = await request.app.state.producer.send(os.environ.get("QUEUE", "jobs"), job)
+        delivery = await request.app.state.producer.send("jobs", job)
         stored = await delivery
     except KafkaError as error:
         raise HTTPException(503, str(error)) from error

@@ -1,19 +1,17 @@
 """A worker of the queue that api.py fills. Each job goes to one of the running workers."""
 
-import os
 import signal
 
 from api import Job
+from connection import settings
 
 from blumfeld import Json
 from blumfeld.sync import ShareConsumer
 
 
 def main() -> None:
-    servers = os.environ.get("KAFKA_BOOTSTRAP_SERVERS", "127.0.0.1:19092,127.0.0.1:19093,127.0.0.1:19094")
-    queue = os.environ.get("QUEUE", "jobs")
-    with ShareConsumer(bootstrap_servers=servers, group_id=queue, value_deserializer=Json(Job)) as consumer:
-        consumer.subscribe(queue)
+    with ShareConsumer(settings(), group_id="workers", value_deserializer=Json(Job)) as consumer:
+        consumer.subscribe("jobs")
         consumer.stop_on(signal.SIGTERM, signal.SIGINT)
         for record in consumer:
             try:

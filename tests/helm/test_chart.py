@@ -375,3 +375,28 @@ def test_the_chart_works_as_a_subchart(tmp_path):
     values = {"global": {"a": 1}, "blumfeld": {"enabled": True, "podSecurityContext": {"runAsUser": None}}}
     pod = render(values, "template", "shop", tmp_path)["StatefulSet", "shop-blumfeld"]["spec"]["template"]["spec"]
     assert "runAsUser" not in pod["securityContext"]
+
+
+def test_only_the_last_job_applies_the_file_and_passes_each_confirmation_as_one_word(tmp_path):
+    values = {
+        "configMap": "declared",
+        "existingSecret": "passwords",
+        "confirm": ["a/partitions=2", "o'b/remove:group:a b*"],
+    }
+    rendered = render(
+        {"apply": values, "registry": {"enabled": True}}, "template", "blumfeld", CHART, "--api-versions=batch/v1/Job"
+    )
+    check, finish = (rendered["Job", f"blumfeld-{step}"]["spec"]["template"]["spec"] for step in ("check", "finish"))
+    assert "declared" not in json.dumps(check)
+    [container] = finish["containers"]
+    assert {"name": "declared", "configMap": {"name": "declared"}} in finish["volumes"]
+    assert container["envFrom"] == [{"secretRef": {"name": "passwords"}}]
+    (tmp_path / "python").write_text('#!/bin/sh\nprintf "%s|" "$@"; echo\n')
+    (tmp_path / "python").chmod(0o755)
+    script = container["command"][-1].replace("/dev/shm", str(tmp_path))
+    variables = {"PATH": f"{tmp_path}:{os.environ['PATH']}", "NAMESPACE": "n"}
+    calls = subprocess.check_output(["sh", "-ec", script], env=variables, text=True).splitlines()
+    assert "chart_jobs|finish" in calls[0]
+    assert calls[-1].endswith(
+        "-registry.n.svc:8081|--skip|services|--confirm|a/partitions=2|--confirm|o'b/remove:group:a b*|"
+    )

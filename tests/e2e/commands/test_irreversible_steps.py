@@ -42,6 +42,7 @@ DATA = ("other/node-1/data", "other/nod-1/data", "other/node-1/data,other/node-1
 MIRRORED, READERS = ("staying", "stayng", "moving,staying"), ("readers", "readrs", "readers,readers")
 SWITCH = "mirror --from SOURCE --switch"
 STEPS = [
+    Step("apply shorter.yaml --confirm {}", ("orders/retention.ms=1", "ordrs/retention.ms=1", "orders,bills")),
     Step("topic delete {}", TOPICS),
     Step("topic clear {}", TOPICS),
     Step("topic compact {}", TOPICS),
@@ -94,7 +95,7 @@ STEPS = [
 #: The commands that only read, add, or change what the same command can change back.
 REVERSIBLE = """
     acl:add,check,denials,list cat chaos cluster:status completion config:check,keys console consume demo doctor explain
-    fault:add,clear,list,wait feature:list group:config,describe,lag,list,wait logs
+    export fault:add,clear,list,wait feature:list group:config,describe,lag,list,wait logs
     node:add,cut,kill,pause,rejoin,resume,start,stop produce quorum:add,status quota:list,set registry rest-proxy run
     salvage:list,read,show schema:check,diff,level,list,register,show serve store topic:create,describe,list
     transaction:describe,hanging,list up user:create,list verify watch
@@ -123,6 +124,8 @@ class Clusters:
         for topic in ("orders", "bills"):
             self.succeed(f"produce {topic} --create-topic --transactional-id writer", self.own, "x\n")
         (schema := self.other.with_name("a.avsc")).write_text('"int"')
+        schema.with_name("shorter.yaml").write_text("topics: {orders: {configs: {retention.ms: 1}}}")
+        schema.with_name("subject.yaml").write_text("subjects: {b-value: {schemas: a.avsc}}")
         self.succeed(f"schema register a-value {schema}", self.own)
         for group, user in (("billing", "alice"), ("shipping", "bob")):
             self.succeed(f"group seek {group} --to beginning -t orders", self.own)
@@ -251,7 +254,12 @@ def test_no_schema_change_follows_a_variable_that_names_another_registry_than_th
     before = clusters.state()
     own = json.loads((clusters.own / "cluster.json").read_text())
     monkeypatch.setenv("SCHEMA_REGISTRY_URL", own["schema_registry_url"])
-    for line in ("schema delete a-value", "schema level a-value --set NONE", "schema register b-value a.avsc"):
+    for line in (
+        "schema delete a-value",
+        "schema level a-value --set NONE",
+        "schema register b-value a.avsc",
+        "apply subject.yaml",
+    ):
         done = clusters.run(f"{line} -b 127.0.0.1:{clusters.port}")
         assert (done.exit_code, "SCHEMA_REGISTRY_URL" in done.stderr) == (2, True), done.output
     assert clusters.state() == before

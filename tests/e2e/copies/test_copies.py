@@ -46,10 +46,10 @@ NOT_ASKED = {
     "changes the cluster": """produce, verify, topic add-partitions, topic alter, topic clear, topic compact,
         topic create, topic delete, topic delete-records, topic reassign, group delete, group evict, transaction abort,
         schema delete, schema register, cluster remove, cluster reset, cluster unregister, quorum add, quorum remove,
-        user create, user delete, acl add, cluster give-up-history""",
+        user create, user delete, acl add, cluster give-up-history, apply""",
     "is about processes or their files": """demo, up, down, logs, node, run, fault, chaos, console, serve, config,
         registry, rest-proxy, salvage, completion""",
-    "makes the copies": "backup, restore, store, mirror",
+    "makes the copies": "backup, restore, store, mirror, export",
     "shows transactional ids, which no copy has": "transaction describe, transaction list",
 }
 #: What a mirror names as not copied, and the commands that show it.

@@ -1,11 +1,14 @@
 """`up`, `run` and the fixtures take the file of `blumfeld apply`."""
 
+import re
 import sys
 
 import pytest
 
 from tests.e2e.harness import blumfeld, free_ports
+from tests.e2e.shell import run
 from tests.e2e.testkit.user_projects import pytest_on
+from tests.releases import ROOT
 
 FILE = """
 topics:
@@ -74,3 +77,14 @@ def test_up_applies_the_file_and_stops_the_cluster_if_a_step_needs_a_confirmatio
         assert "Connection refused" in blumfeld("topic", "list", *place, check=False).stderr
     finally:
         blumfeld("down", *place, check=False)
+
+
+def test_the_examples_of_the_manual_run_as_written(tmp_path):
+    blocks = dict(re.findall(r"```(\w+)\n(.*?)```", (ROOT / "docs/apply.md").read_text(), re.DOTALL))
+    for name, text in (("blumfeld.yaml", blocks["yaml"]), ("pytest.ini", blocks["ini"]), ("order.avsc", '"string"')):
+        (tmp_path / name).write_text(text)
+    assert "1 passed" in pytest_on(tmp_path, blocks["python"])
+    output = run(
+        tmp_path, "blumfeld", "run", "--secure", "sh", "-ec", blocks["sh"], SHOP_PASSWORD="a", BILLING_PASSWORD="b"
+    )
+    assert "wrote 1 topic, 3 services, 1 queue, 1 subject" in output
