@@ -10,7 +10,7 @@ from packaging.utils import canonicalize_name
 
 #: The top-level names that differ from their distribution's. Before you add one, check which other distributions
 #: install it: `jsonpath`, for one, belongs to three. `google` is a namespace, which is made to be shared.
-OTHER_NAMES = {"_cffi_backend", "attr", "google", "grpc", "jwt", "markdown_it", "rpds"}
+OTHER_NAMES = {"_cffi_backend", "_yaml", "attr", "google", "grpc", "jwt", "markdown_it", "rpds", "yaml"}
 
 
 def required_by(texts):

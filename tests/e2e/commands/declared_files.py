@@ -44,7 +44,7 @@ def draw(rng, prefix, directory, *, generation):
             name: {"partitions": generation + rng.randint(1, 2), "configs": configs(CONFIGS)} for name in some("abc")
         },
         "services": {name: service() for name in some(["x", "y"])},
-        "queues": {name: {"configs": configs({"share.delivery.count.limit": ["3", "7"]})} for name in some("q")},
+        "queues": {name: {"configs": configs({"share.delivery.count.limit": ["3", "7"]})} for name in some("qrs")},
         "subjects": {name: subject(name) for name in some(["s", "t"])},
     }
 
