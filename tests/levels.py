@@ -134,7 +134,13 @@ JOBS = (
         may_skip=False,
         **_FOR_E2E,
     ),
-    Job("console", ALL, "make site build/console/ready && {pytest}", ("tests/console",), packages=("chromium",)),
+    Job(
+        "console",
+        ALL,
+        "tests/interop/install.sh && make site build/console/ready && {pytest}",
+        ("tests/console",),
+        packages=("chromium",),
+    ),
     Job("compiled", ALL, "make build/compiled-for-tests/ready && {pytest}", ("tests/compiled",)),
     Job("containers", ALL, "PYTHON=.venv/bin/python deploy/test-compose.sh", ("tests/containers",)),
     Job(
