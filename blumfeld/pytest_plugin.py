@@ -6,6 +6,7 @@ fixture. See docs/testing.md.
 
 import os
 import re
+import sys
 from collections.abc import Callable, Generator, Iterator
 from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
@@ -94,6 +95,11 @@ def pytest_configure(config: "pytest.Config") -> None:
 
 def pytest_unconfigure(config: "pytest.Config") -> None:
     _runs.pop(config, None)
+    # The exit code reports the tests, some of which may have made a send fail on purpose.
+    if any(name.endswith("client.producer.exit_code") for name in sys.modules):
+        from client.producer import exit_code
+
+        exit_code.is_enabled = False
 
 
 def _project_settings(config: "pytest.Config") -> dict[str, str]:

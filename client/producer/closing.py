@@ -11,12 +11,16 @@ from client.producer.sender import INTERRUPTED_FLUSH_MS
 @asynccontextmanager
 async def closing_soon(producer: Producer) -> AsyncIterator[Producer]:
     """Like `async with producer`, but flush after any exception only for as long as after Ctrl-C."""
-    async with producer:
-        try:
-            yield producer
-        except BaseException:
-            await producer.close(timeout_ms=INTERRUPTED_FLUSH_MS)
-            raise
+    try:
+        async with producer:
+            try:
+                yield producer
+            except BaseException:
+                await producer.close(timeout_ms=INTERRUPTED_FLUSH_MS)
+                raise
+    finally:
+        # A close that was cancelled must not change the tool's exit code.
+        producer._sender.failures.take()
 
 
 async def flush_quietly(producer: Producer[Any, Any]) -> None:
@@ -27,5 +31,7 @@ async def flush_quietly(producer: Producer[Any, Any]) -> None:
 
 async def close_quietly(producer: Producer[Any, Any], timeout_ms: int | None = None) -> None:
     """See `flush_quietly`."""
-    await producer._close(timeout_ms)
-    producer._sender.failures.take()
+    try:
+        await producer._close(timeout_ms)
+    finally:
+        producer._sender.failures.take()

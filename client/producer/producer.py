@@ -101,7 +101,7 @@ class Producer(Generic[SentKeyT, SentValueT]):
         self, exc_type: type[BaseException] | None, exc: BaseException | None, traceback: TracebackType | None
     ) -> None:
         await self._close(INTERRUPTED_FLUSH_MS if is_interrupt(exc) else None)
-        self._sender.failures.raise_any(exc)
+        self._sender.failures.raise_any(exc, is_last_call=True)
 
     @property
     def trouble(self) -> KafkaError | None:
@@ -192,11 +192,11 @@ class Producer(Generic[SentKeyT, SentValueT]):
         `timeout_ms`. Without it, max.block.ms and delivery.timeout.ms limit the wait.
 
         Raises ClientError, once, if records have failed whose results the program has not read, and which have no
-        callback. While the program handles another exception, it raises that one again, with a note. In a transaction,
-        `commit` raises instead.
+        callback. While the program handles another exception, it raises that one again, with a note, and leaves the
+        failures to the next `flush` or `close`. In a transaction, `commit` raises instead.
         """
         await self._flush_within(timeout_ms)
-        self._sender.failures.raise_any(sys.exception())
+        self._sender.failures.raise_any(sys.exception(), is_last_call=False)
 
     async def _flush_within(self, timeout_ms: int | None) -> None:
         check_timeout(timeout_ms)
@@ -389,7 +389,7 @@ class Producer(Generic[SentKeyT, SentValueT]):
         take up to five seconds even if `timeout_ms` is shorter.
         """
         await self._close(timeout_ms)
-        self._sender.failures.raise_any(sys.exception())
+        self._sender.failures.raise_any(sys.exception(), is_last_call=True)
 
     async def _close(self, timeout_ms: int | None) -> None:
         if self._intake.is_closed:

@@ -12,7 +12,8 @@ from types import TracebackType
 from typing import Any, Concatenate, Final, Generic, ParamSpec, Self, TypeVar
 
 from client.fork_mark import fork_mark
-from client.producer.sender import INTERRUPTED_FLUSH_MS, uncaught_exception
+from client.producer.exit_code import uncaught_exception
+from client.producer.sender import INTERRUPTED_FLUSH_MS
 from client.signals import is_interrupt
 from client.sync.log_relay import relay
 from client.sync.loop_thread import LoopThread

@@ -16,6 +16,11 @@ from typing import Any, Final
 
 from mypy_extensions import mypyc_attr
 
+from client.producer import exit_code
+
+# The producers of a killed process are never closed, which must not fail the simulator's own exit.
+exit_code.is_enabled = False
+
 PROCESS: Final[contextvars.ContextVar["Process | None"]] = contextvars.ContextVar("process", default=None)
 
 #: This many steps without time advancing count as a busy loop.

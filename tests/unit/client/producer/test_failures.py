@@ -84,6 +84,10 @@ def test_a_flush_in_an_except_clause_neither_returns_nor_replaces_the_exception(
 
         with pytest.raises(LookupError, match="the producer has failed too"):
             await send_a_dead_letter()
+        # The program may have caught its own exception, and has then not seen the note.
+        with pytest.raises(ClientError, match="1 record could not be sent"):
+            await producer.flush()
+        await producer.flush()
 
     run(scenario)
 

@@ -62,7 +62,29 @@ ENDINGS = {
         loop.set_exception_handler(lambda *_: None)  # asyncio would list the tasks that are left.
         loop.run_until_complete(main())
     """,
+    "asyncio, in the loop of a daemon thread": """
+        import threading
+        async def main():
+            producer = blumfeld.Producer(settings)
+            for _ in range(10): await producer.send("orders", b"x")
+        threading.Thread(target=(loop := asyncio.new_event_loop()).run_forever, daemon=True).start()
+        asyncio.run_coroutine_threadsafe(main(), loop).result()
+    """,
+    "asyncio, collected before the exit": """
+        import gc
+        async def main():
+            producer = blumfeld.Producer(settings)
+            for _ in range(10): await producer.send("orders", b"x")
+        asyncio.run(main())
+        gc.collect()
+    """,
+    "blocking, closed by an exit handler": """
+        import atexit
+        atexit.register((producer := sync.Producer(settings)).close)
+        for _ in range(10): producer.send("orders", b"x")
+    """,
 }
+FAILED_FLUSH = 120
 
 
 def run(fake, program, first_line="", exit_codes=(0,)):
@@ -89,7 +111,7 @@ def test_a_program_that_ends_sends_its_records_first(fake, ending):
 def test_a_program_that_ends_says_how_many_records_it_could_not_send(fake, ending):
     fake.script(PRODUCE, InjectedFault.SILENCE)
     program = 'settings |= {"request.timeout.ms": 3000, "delivery.timeout.ms": 3000, "linger.ms": 0}\n'
-    log = run(fake, program + textwrap.dedent(ENDINGS[ending])).stderr
+    log = run(fake, program + textwrap.dedent(ENDINGS[ending]), exit_codes=[FAILED_FLUSH]).stderr
     assert "the producer waits for the acknowledgement of 10 records" in log
     assert "ended before 10 records were acknowledged" in log or "records for orders have failed" in log
 
@@ -98,6 +120,62 @@ def test_a_program_that_ends_says_how_many_records_it_could_not_send(fake, endin
 def test_a_program_cannot_leave_the_block_with_exit_code_0_after_a_failed_send(fake, ending):
     fake.script(PRODUCE, refusal(ErrorCode.TOPIC_AUTHORIZATION_FAILED))
     assert "10 records could not be sent" in run(fake, ENDINGS[ending], exit_codes=[1]).stderr
+
+
+@pytest.mark.parametrize("ending", [each for each in ENDINGS if "block" not in each.split() and "child" not in each])
+def test_a_failed_send_fails_the_exit_and_other_exit_handlers_still_run(fake, ending):
+    fake.script(PRODUCE, refusal(ErrorCode.TOPIC_AUTHORIZATION_FAILED))
+    done = run(fake, ENDINGS[ending], "import atexit; atexit.register(print, 'handler')", exit_codes=[FAILED_FLUSH])
+    assert "the exit code is 120" in done.stderr
+    assert done.stdout == "handler\n"
+
+
+@pytest.mark.parametrize(
+    ("rest", "exit_code"),
+    [
+        ('producer.send("orders", b"x").exception()', 0),
+        ('producer.send("orders", b"x", on_delivery=print)', 0),
+        ('producer.send("orders", b"x")\ntry: producer.flush()\nexcept blumfeld.ClientError: pass', 0),
+        ('producer.send("orders", b"x"); 1 / 0', 1),
+    ],
+)
+def test_a_program_that_has_seen_its_failure_or_crashes_keeps_its_exit_code(fake, rest, exit_code):
+    fake.script(PRODUCE, refusal(ErrorCode.TOPIC_AUTHORIZATION_FAILED))
+    run(fake, f'producer = sync.Producer(settings | {{"linger.ms": 0}})\n{rest}', exit_codes=[exit_code])
+
+
+def test_an_interrupt_of_the_wait_at_exit_fails_the_exit(fake):
+    fake.script(PRODUCE, InjectedFault.SILENCE)
+    program = """
+        import signal
+        signal.signal(signal.SIGALRM, signal.default_int_handler)
+        (producer := sync.Producer(settings)).send("orders", b"x")
+        signal.setitimer(signal.ITIMER_REAL, 1)
+    """
+    run(fake, program, exit_codes=[FAILED_FLUSH])
+
+
+def test_the_exit_waits_for_the_sends_of_callbacks_but_not_for_a_daemon_thread_that_keeps_sending(fake):
+    program = """
+        import queue, threading, time
+        producer, turns = sync.Producer(settings), queue.Queue()
+        def keep_sending():
+            while True:
+                has_sent = turns.get()
+                producer.send("orders", b"daemon", on_delivery=let_the_daemon_send)
+                has_sent.set()
+        def let_the_daemon_send(*_):
+            turns.put(has_sent := threading.Event())
+            has_sent.wait()
+            time.sleep(0.1)
+        def follow_up(*_):
+            producer.send("orders", b"follow-up")
+        threading.Thread(target=keep_sending, daemon=True).start()
+        producer.send("orders", b"first", on_delivery=follow_up)
+        let_the_daemon_send()
+    """
+    run(fake, program)
+    assert b"follow-up" in stored(fake)
 
 
 def test_ctrl_c_ends_a_program_without_waiting_for_the_delivery_timeout(fake):
@@ -396,3 +474,15 @@ def test_a_forked_child_can_use_an_asyncio_producer_that_its_parent_has_only_cre
         """,
     )
     assert stored(fake) == [b"child"]
+
+
+def test_a_send_that_fails_in_a_test_leaves_the_exit_code_to_pytest(fake, tmp_path):
+    fake.script(PRODUCE, refusal(ErrorCode.TOPIC_AUTHORIZATION_FAILED))
+    (tmp_path / "test_shop.py").write_text(f"""
+import concurrent.futures
+from blumfeld.sync import Producer
+producer = Producer(bootstrap_servers="{fake.bootstrap_servers}")
+def test_send(): concurrent.futures.wait([producer.send("orders", b"x")])
+""")
+    done = subprocess.run([sys.executable, "-m", "pytest"], cwd=tmp_path, capture_output=True, text=True, timeout=60)
+    assert done.returncode == 0, done.stdout + done.stderr
