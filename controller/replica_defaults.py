@@ -25,6 +25,7 @@ from cluster.metadata.commands import (
     CreateTopics,
     IncrementalAlterConfigs,
     NewTopic,
+    RegisterBroker,
     ReplaceConfigs,
 )
 from cluster.metadata.image import SAFE_REPLICA_COUNT, MetadataImage, TopicImage
@@ -80,8 +81,11 @@ class ReplicaDefaults:
             and any(each.replication_factor == -1 and not each.assignments for each in command.topics)
         )
 
-    def next_change(self, image: MetadataImage, after: Command) -> IncrementalAlterConfigs | None:
-        """Return the next command that brings min.insync.replicas up to date. Stamp it with `SAFE_MIN_ISR`."""
+    def next_change(self, image: MetadataImage, after: Command | None) -> IncrementalAlterConfigs | None:
+        """Return the next command that brings min.insync.replicas up to date. Stamp it with `SAFE_MIN_ISR`.
+
+        Without `after`, all topics are checked: a controller of an earlier release may have changed any of them.
+        """
         must_raise = (
             len(image.brokers) >= SAFE_REPLICA_COUNT
             and image.cluster_value(MIN_INSYNC_REPLICAS) == "1"
@@ -89,10 +93,10 @@ class ReplicaDefaults:
             # Whether the key follows the brokers' files is settled when the first of them enters service.
             and (FILE_DEFAULTS in image.configs[_CLUSTER] or not _values_of_brokers(image))
         )
-        applies = must_raise or self._is_raised(image)
+        applies = must_raise or self._spares_two_replicas(image)
         resources = [
             ConfigChanges(resource_type=ResourceType.TOPIC, resource_name=name, changes=(change,))
-            for name in (image.topic_ids if must_raise else _topics_of(image, after))
+            for name in (image.topic_ids if must_raise or after is None else _topics_of(image, after))
             if (topic := image.topic(name)) and (change := _change_of_topic(image, topic, applies=applies))
         ]
         if must_raise:
@@ -107,7 +111,7 @@ class ReplicaDefaults:
     def completed(self, image: MetadataImage, command: Command) -> Command:
         """Return a client's command with what these defaults add to it."""
         match command:
-            case CreateTopics() if self._is_raised(image):
+            case CreateTopics() if self._spares_two_replicas(image):
                 return replace(command, topics=tuple(self._with_own_min_isr(image, each) for each in command.topics))
             case IncrementalAlterConfigs():
                 return replace(command, resources=tuple(map(_changes_with_source, command.resources)))
@@ -126,8 +130,12 @@ class ReplicaDefaults:
         )
 
     def _is_raised(self, image: MetadataImage) -> bool:
-        values = image.cluster_value(MIN_ISR_SOURCE), image.cluster_value(MIN_INSYNC_REPLICAS)
-        return values == (_BY_DEFAULT, str(SAFE_MIN_ISR)) and not self._is_set_by_user(image)
+        return _has_raised_value(image) and not self._is_set_by_user(image)
+
+    def _spares_two_replicas(self, image: MetadataImage) -> bool:
+        """Return whether the cluster's value is still the raised one, and no file asks for more than 1."""
+        values = (self._min_isr, *_values_of_brokers(image))
+        return _has_raised_value(image) and all(each in (None, 1, "1") for each in values)
 
     def _is_set_by_user(self, image: MetadataImage) -> bool:
         return (
@@ -135,6 +143,11 @@ class ReplicaDefaults:
             or image.cluster_value(MIN_ISR_SOURCE) == _BY_CLIENT
             or any(_values_of_brokers(image))
         )
+
+
+def _has_raised_value(image: MetadataImage) -> bool:
+    values = image.cluster_value(MIN_ISR_SOURCE), image.cluster_value(MIN_INSYNC_REPLICAS)
+    return values == (_BY_DEFAULT, str(SAFE_MIN_ISR))
 
 
 def _values_of_brokers(image: MetadataImage) -> list[str | None]:
@@ -145,6 +158,11 @@ def _values_of_brokers(image: MetadataImage) -> list[str | None]:
 
 def _topics_of(image: MetadataImage, command: Command) -> Iterable[str]:
     """Return the topics for which `command` may have changed the right value."""
+    if isinstance(command, RegisterBroker) and command.setup and command.setup.defaults:
+        return image.topic_ids
+    if isinstance(command, CreateTopics):
+        # A restore brings the value that the topic had in the old cluster, perhaps with other replicas.
+        return dict.fromkeys(each.name for each in command.topics)
     if isinstance(command, AlterPartitionReassignments):
         return dict.fromkeys(each.topic for each in command.partitions)
     if isinstance(command, IncrementalAlterConfigs | ReplaceConfigs):
@@ -160,8 +178,7 @@ def _change_of_topic(image: MetadataImage, topic: TopicImage, *, applies: bool) 
     has_two = max(len(each.replicas) - len(each.removing_replicas) for each in topic.partitions) == 2
     if own is None and has_two and applies:
         return _set(MIN_INSYNC_REPLICAS, DEFAULT_OF_TWO_REPLICAS)
-    is_outdated = not has_two or image.cluster_value(MIN_ISR_SOURCE) == _BY_CLIENT
-    return _UNSET if own == DEFAULT_OF_TWO_REPLICAS and is_outdated else None
+    return _UNSET if own == DEFAULT_OF_TWO_REPLICAS and not (has_two and applies) else None
 
 
 def _changes_with_source(resource: ConfigChanges) -> ConfigChanges:

@@ -232,6 +232,7 @@ class ControllerService:
         log.info("controller %d is now active, as the leader of term %d", self._quorum.node_id, term)
         self._name_overridden_default()
         await self._announce()
+        await self._update_min_isr(None)
         return True
 
     def _name_overridden_default(self) -> None:
@@ -297,9 +298,10 @@ class ControllerService:
     async def _register(self, request: SubmitRequest, command: RegisterBroker) -> SubmitResponse:
         self._sessions.on_competing_registration(command.broker_id, command.incarnation_id)
         previous = self._log.image.brokers.get(command.broker_id)
-        if previous is None:
-            self._replica_defaults.on_starting(self._clock.now_ms())
         response = await self._propose(request)
+        # A broker that is refused tries again for ever, and must not keep topics waiting.
+        if previous is None and command.broker_id in self._log.image.brokers:
+            self._replica_defaults.on_starting(self._clock.now_ms())
         outcome = response.outcome
         may_be_applied = isinstance(outcome, OutcomeUnknown) or (
             isinstance(outcome, AppliedCommand) and not isinstance(outcome.result, CommandFailed)
@@ -319,7 +321,7 @@ class ControllerService:
             return False
         return await self._update_min_isr(command) is not None
 
-    async def _update_min_isr(self, after: Command) -> int | None:
+    async def _update_min_isr(self, after: Command | None) -> int | None:
         """Make the changes of min.insync.replicas that are due. Return their last offset, or None on failure."""
         offset, previous = 0, None
         while (change := self._replica_defaults.next_change(self._log.image, after)) is not None:

@@ -8,6 +8,7 @@ from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceT
 from client.admin.health import check_health
 from client.producer.producer import Producer
 from cluster.ids import TopicPartition
+from cluster.metadata.cluster_state import DEFAULT_OF_TWO_REPLICAS
 from controller.replica_defaults import BROKERS_WAIT_MS
 from tests.sim.replication.site import Site
 from tools.backup.calls import BackupAdmin
@@ -108,6 +109,23 @@ def test_a_value_that_follows_the_files_of_containers_stays_raised_and_continues
     Site(seed=2, settings={"blumfeld.cluster.defaults": MIN_ISR}).run(story)
 
 
+@pytest.mark.parametrize("value", [1, 2])
+@pytest.mark.parametrize("settings", [{}, {"blumfeld.cluster.defaults": MIN_ISR}], ids=["plain", "containers"])
+def test_a_value_that_is_added_to_the_files_later_applies_to_topics_with_two_replicas(settings, value):
+    async def story(site):
+        await create(site, "old", 2)
+        await site.down(dict.fromkeys((1, 2, 3), "stop"))
+        for node in (1, 2, 3):
+            site.edit_file(node, {MIN_ISR: str(value)})
+        site.up(1, 2, 3)
+        await asyncio.sleep(10)
+        assert await create(site, "new", 2) == (2, value)
+        old = ConfigResource(ResourceType.TOPIC, "old")
+        assert (await site.admin.describe_configs([old], names=[MIN_ISR]))[old][0].value == str(value)
+
+    Site(seed=2, settings=settings).run(story)
+
+
 def test_the_users_replication_factor_applies():
     async def story(site):
         assert await create(site, "t") == (2, 1)
@@ -136,3 +154,20 @@ def test_a_cluster_that_stays_small_gets_its_topics_and_is_safe_once_it_has_grow
         )
 
     StartingSite().run(story)
+
+
+def test_a_topic_that_is_restored_with_three_replicas_loses_the_default_of_two():
+    async def story(site):
+        await create(site, "old", 2)
+        await create(site, "restored", 3, configs=dict(site.image.topic_config("old")))
+        await site.until(lambda: MIN_ISR not in site.image.topic_config("restored"))
+
+    Site(seed=2).run(story)
+
+
+def test_a_value_of_the_user_applies_to_a_topic_that_is_restored_with_the_default_of_two():
+    async def story(site):
+        await create(site, "restored", 2, configs={MIN_ISR: DEFAULT_OF_TWO_REPLICAS})
+        await site.until(lambda: MIN_ISR not in site.image.topic_config("restored"))
+
+    Site(seed=2, settings={MIN_ISR: "2"}).run(story)

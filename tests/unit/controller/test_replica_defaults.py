@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from cluster.metadata.cluster_state import MIN_ISR_SOURCE
 from cluster.metadata.commands import CreateTopics, NewTopic
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import ResourceType
@@ -30,6 +31,12 @@ def changes(command):
 def test_existing_topics_with_two_replicas_keep_their_value():
     image = image_with({"one": (1,), "two": (1, 2), "three": (1, 2, 3)})
     assert changes(defaults().next_change(image, DEFAULT_TOPIC)) == {"two": "01", "": "2"}
+
+
+def test_a_new_active_controller_corrects_the_topics_that_an_earlier_release_has_changed():
+    image = image_with({"grown": (1, 2, 3), "new": (1, 2)}, **{MIN_ISR: "2", MIN_ISR_SOURCE: "default"})
+    image = replace(image, configs={**image.configs, (ResourceType.TOPIC, "grown"): {MIN_ISR: "01"}})
+    assert changes(defaults().next_change(image, None)) == {"grown": None, "new": "01"}
 
 
 def test_the_value_is_set_if_no_broker_passes_its_file_on_any_more():

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from dataclasses import replace
 
 from cluster.errors import ErrorCode
 from cluster.ids import ZERO_UUID, Uuid
@@ -22,6 +23,7 @@ from cluster.metadata.messages import (
 from cluster.metadata.results import AppliedCommand, BrokerRegistered, CommandFailed
 from cluster.metadata.serde import codec
 from controller.proposals import IN_FLIGHT_MAX
+from controller.replica_defaults import BROKERS_WAIT_MS
 from tests.fakes.network import run
 from tests.unit.controller.controllers import VOTERS, Controllers
 from tests.unit.controller.world import registration
@@ -37,8 +39,8 @@ class Caller:
     async def raw(self, node_id: int, data: bytes) -> object:
         return codec(SubmitResponse).decode(await self._net.call(VOTERS[node_id], SUBMIT, data, 5000)).outcome
 
-    async def submit(self, node_id: int, sequence: int = 1, name: str = "t") -> object:
-        topic = NewTopic(name=name, replication_factor=1)
+    async def submit(self, node_id: int, sequence: int = 1, name: str = "t", replicas: int = 1) -> object:
+        topic = NewTopic(name=name, replication_factor=replicas)
         request = SubmitRequest(
             client=Uuid(b"c" * 16),
             sequence=sequence,
@@ -48,10 +50,9 @@ class Caller:
         )
         return await self.raw(node_id, codec(SubmitRequest).encode(request))
 
-    async def register(self, node_id: int, broker_id: int, caller: int | None = None) -> object:
-        request = SubmitRequest(
-            client=ZERO_UUID, sequence=0, settled_below=0, command=registration(broker_id), timeout_ms=1000
-        )
+    async def register(self, node_id: int, broker_id: int, caller: int | None = None, **fields: str) -> object:
+        command = replace(registration(broker_id), **fields)
+        request = SubmitRequest(client=ZERO_UUID, sequence=0, settled_below=0, command=command, timeout_ms=1000)
         net = self._network.net(f"broker-{caller or broker_id}")
         response = await net.call(VOTERS[node_id], SUBMIT, codec(SubmitRequest).encode(request), 5000)
         return codec(SubmitResponse).decode(response).outcome
@@ -115,6 +116,18 @@ def test_a_broker_cannot_be_registered_by_another_one() -> None:
         assert isinstance(refused.result, CommandFailed)
         assert refused.result.message == "only broker 1 itself may send this command"
         assert not controllers.image.brokers
+
+    story(scenario)
+
+
+def test_a_broker_that_is_refused_keeps_no_topic_waiting() -> None:
+    async def scenario(controllers: Controllers, caller: Caller) -> None:
+        await asyncio.sleep(BROKERS_WAIT_MS / 1000)
+        await caller.register(100, 1, cluster_id="another")
+        assert not controllers.image.brokers
+        assert isinstance(await caller.submit(100, replicas=-1), AppliedCommand)
+        await caller.register(100, 1)
+        assert await caller.submit(100, 2, replicas=-1) == Overloaded()
 
     story(scenario)
 
