@@ -16,6 +16,7 @@ _PROTECTS: Final = re.compile(
     r"|unclean.*enable|authorizer|super\.users|allow\.everyone|ssl\.client\.auth|sasl\.enabled|security\.protocol\.map"
     r"|oauthbearer\.expected"
 )
+_COUNTS_COPIES: Final = re.compile(r"insync|min\.isr|replication\.factor")
 _PROTECTING_KEYS: Final = tuple(name for name in BROKER_KEYS if _PROTECTS.search(name))
 _LISTENER_PREFIX: Final = re.compile(r"listener\.name\.[^.]+\.", re.IGNORECASE)
 #: How similar two names must be for a typing error. Kafka's own keys share long prefixes, so those need more.
@@ -23,10 +24,13 @@ _SIMILARITY_MIN: Final = 0.88
 _SIMILARITY_OF_IGNORED_MIN: Final = 0.95
 
 
-def check_spelling(name: str, subject: str) -> None:
+def check_spelling(name: str, value: str, subject: str) -> None:
     """Raise ConfigError if the unknown key `name` is close to a protecting key. `subject` names it for the user."""
     prefix = match[0] if (match := _LISTENER_PREFIX.match(name)) else ""
     if (rest := name.removeprefix(prefix)) not in BROKER_KEYS and (meant := _meant_key(rest)):
+        if value.strip() == "1" and _COUNTS_COPIES.search(meant):
+            # No default keeps fewer copies. Many compose files have KAFKA_REPLICATION_FACTOR=1.
+            return
         raise ConfigError(f"{subject} is not a known key, and would have no effect: use {prefix}{meant}, or remove it")
 
 

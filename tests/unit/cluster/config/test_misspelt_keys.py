@@ -30,9 +30,22 @@ from node.runtime.settings import merge_settings
 )
 def test_a_near_miss_is_refused_with_the_right_key(name, meant):
     with pytest.raises(ConfigError, match=f"use {meant}"):
-        BrokerProperties.of({name: "1"})
+        BrokerProperties.of({name: "2"})
     with pytest.raises(ConfigError, match=f"from KAFKA_.*use {meant}"):
-        read_environment({f"KAFKA_{name.upper().replace('.', '_')}": "1"})
+        read_environment({f"KAFKA_{name.upper().replace('.', '_')}": "2"})
+
+
+@pytest.mark.parametrize("name", ["replication.factor", "offset.topic.replication.factor", "min.in.sync.replicas"])
+def test_a_near_miss_that_asks_for_one_copy_only_warns(name):
+    """Public compose files have these, and no default keeps fewer copies."""
+    (warning,) = read_environment({f"KAFKA_{name.upper().replace('.', '_')}": "1"}).warnings
+    assert name in warning
+    assert BrokerProperties.of({name: "1"}).warnings
+
+
+def test_a_near_miss_of_a_retention_key_is_refused_with_the_value_1_too():
+    with pytest.raises(ConfigError, match=r"use log\.retention"):
+        BrokerProperties.of({"log.retention.days": "1"})
 
 
 @pytest.mark.parametrize(
