@@ -67,8 +67,8 @@ def create(
 ) -> None:
     """Create a topic and print its durability guarantee.
 
-    With three or more replicas, min.insync.replicas is at least 2, so that acknowledged records survive the loss of a
-    disk.
+    With three or more replicas, min.insync.replicas is 2, so that acknowledged records survive the loss of a disk.
+    Values that are set on the cluster apply instead of the defaults.
 
     \b
       blumfeld topic create orders

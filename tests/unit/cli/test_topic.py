@@ -7,6 +7,7 @@ import sys
 import pytest
 
 from cli.topic.view import format_down_targets, format_list
+from client.admin.admin import ConfigSource
 from client.admin.cluster import Reassignment
 from client.network.metadata import PartitionMetadata, TopicMetadata
 from cluster.errors import ErrorCode
@@ -302,6 +303,18 @@ def test_create_never_overrides_a_min_isr_of_the_cluster_that_is_higher_or_unkno
     result = run("topic", "create", "orders")
     assert (result.exit_code, fake.topics["orders"].configs) == (0, {})
     assert "(from rf)" not in result.stdout
+
+
+@pytest.mark.parametrize("source", [ConfigSource.DYNAMIC_DEFAULT_BROKER, ConfigSource.STATIC_BROKER])
+def test_create_keeps_a_min_isr_of_1_that_is_set_on_the_cluster(fake, run, source):
+    fake.defaults_source = source
+    assert "rf=3 min.insync.replicas=1 " in run("topic", "create", "orders").stdout
+
+
+@pytest.mark.parametrize("factor", [1, 2])
+def test_create_keeps_a_replication_factor_that_is_set_on_the_cluster(fake, run, factor):
+    fake.replication_factor = factor
+    assert f" rf={factor} " in run("topic", "create", "orders").stdout
 
 
 @pytest.mark.long

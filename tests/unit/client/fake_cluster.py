@@ -204,6 +204,10 @@ class FakeCluster:
         self.num_partitions = 1
         #: The configs that CreateTopics reports for a topic that does not set them.
         self.topic_defaults = {"min.insync.replicas": "1"}
+        #: The ConfigSource of `topic_defaults`.
+        self.defaults_source = 5
+        #: None if the brokers' files lack default.replication.factor.
+        self.replication_factor = None
         #: Brokers that DescribeCluster reports as fenced. Metadata still lists them, as in a real cluster.
         self.fenced: set[int] = set()
         #: Milliseconds since each controller last responded, by id. The first entry is the active controller.
@@ -592,7 +596,7 @@ def answer_create_topics(broker: FakeBroker, request: topics.CreateTopicsRequest
     for requested in request.topics:
         result = topics.CreatableTopicResult(name=requested.name)
         results.append(result)
-        rf = 1 if requested.replication_factor < 0 else requested.replication_factor
+        rf = (cluster.replication_factor or 1) if requested.replication_factor < 0 else requested.replication_factor
         if requested.name in cluster.topics:
             result.error_code, result.error_message = ErrorCode.TOPIC_ALREADY_EXISTS, "Topic exists."
         elif rf > len(cluster.brokers):
@@ -607,7 +611,9 @@ def answer_create_topics(broker: FakeBroker, request: topics.CreateTopicsRequest
                 result.topic_id = topic.topic_id
             result.num_partitions, result.replication_factor = count, rf
             result.configs = [
-                topics.CreatableTopicConfigs(name=name, value=value, config_source=1 if name in given else 3)
+                topics.CreatableTopicConfigs(
+                    name=name, value=value, config_source=1 if name in given else cluster.defaults_source
+                )
                 for name, value in (cluster.topic_defaults | given).items()
             ]
     return topics.CreateTopicsResponse(topics=results)
@@ -687,6 +693,9 @@ def answer_describe_configs(
         topic = broker.cluster.topics.get(requested.resource_name)
         if topic is None and requested.resource_type == 2:
             result.error_code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+        elif requested.resource_type == 4 and (factor := broker.cluster.replication_factor):
+            name = "default.replication.factor"
+            result.configs = [configs.DescribeConfigsResourceResult(name=name, value=str(factor), config_source=4)]
         elif topic is not None:
             defaults = {"min.insync.replicas": ("1", 5), "flush.messages": (str(2**63 - 1), 5)}
             values = defaults | {name: (value, 1) for name, value in topic.configs.items()}

@@ -50,7 +50,7 @@ def test_create_topic_applies_and_returns_the_requested_settings() -> None:
         assert (created.partitions, created.replication_factor) == (4, 2)
         assert created.topic_id == fake.topics["orders"].topic_id
         assert [(entry.name, entry.value, entry.source) for entry in created.configs] == [
-            ("min.insync.replicas", "1", ConfigSource.DYNAMIC_DEFAULT_BROKER),
+            ("min.insync.replicas", "1", ConfigSource.DEFAULT),
             ("retention.ms", "1", ConfigSource.TOPIC),
         ]
         assert fake.requests[-1][0] == 1, "the controller is asked"
