@@ -21,7 +21,6 @@ from urllib.parse import urlsplit
 import pytest
 
 from blumfeld.sync import Consumer, Producer, ShareConsumer
-from client import VERSION
 from client.schemas.records.wire import id_prefix, write_path
 from cluster.wire.messages.streams_groups import StreamsGroupHeartbeatRequest, Subtopology, Topology
 from testkit.local.cluster import HOST
@@ -32,8 +31,8 @@ from tests.e2e.coordinators.group_client import SocketGroupClient
 from tests.e2e.copies import answers as copies
 from tests.e2e.copies.mirroring import following
 from tests.e2e.harness import Cluster, Load, blumfeld, check_logs, running_cluster, wait_for
-from tests.e2e.registry.registry_calls import call, id_for
-from tests.releases import LAST_RELEASE, extract
+from tests.e2e.registry.registry_calls import id_for
+from tests.releases import LAST_RELEASE, OLD_CODE_MARK, extract
 from tests.unit.node.registry.protobuf_files import PYTHON, SOURCE
 from tools.mirror.ledger import LEDGER_TOPIC, Kind
 
@@ -59,6 +58,11 @@ registry_process.start_registry(cluster.load(pathlib.Path(sys.argv[1])), int(sys
 """
 #: These answers change with the load and its readers, or name leaders.
 UNCOMPARED = ("topic list", "group list", "topic elect", "topic give-up", "cluster balance", "cluster give-up")
+#: The rows of `group config` that no group here has set, and whose defaults differ between the releases.
+CHANGED_DEFAULTS = re.compile(
+    r"blumfeld\.share\.retry\.delay\.ms .*|share\.isolation\.level .*"
+    r"|errors\.deadletterqueue\.topic\.name(?! dlq\.jobs).*"
+)
 #: A Box.Lid as JSON. No other message of its file has this field.
 LID = {"lid": "red"}
 
@@ -74,7 +78,11 @@ class Lab(copies.Lab):
         return blumfeld(*words, "--dir", str(self.cluster.local.directory)).stdout
 
     def answers(self):
-        return {line: answer for line, answer in super().answers().items() if not line.startswith(UNCOMPARED)}
+        found = {line: answer for line, answer in super().answers().items() if not line.startswith(UNCOMPARED)}
+        for line in [each for each in found if each.startswith("group config")]:
+            code, rows = found[line]
+            found[line] = code, [each for each in rows if not CHANGED_DEFAULTS.fullmatch(each)]
+        return found
 
     def send(self, topic, value):
         with Producer(bootstrap_servers=self.cluster.bootstrap) as producer:
@@ -90,7 +98,7 @@ class Lab(copies.Lab):
     def starts(self, node_id):
         """Return for each start of the node whether it ran this checkout."""
         log = self.cluster.node(node_id).log_file.read_text()
-        return [each == VERSION for each in re.findall(r"serving: blumfeld (\S+),", log)]
+        return [OLD_CODE_MARK not in each for each in re.findall(r"serving: blumfeld .*", log)]
 
     def restart_node(self, node_id):
         self.run(f"node stop {node_id}")
@@ -124,7 +132,13 @@ class Lab(copies.Lab):
 def last_release(tmp_path_factory):
     with pytest.MonkeyPatch.context() as patch:
         patch.delenv("PYTHONDONTWRITEBYTECODE", raising=False)
-        yield str(extract(LAST_RELEASE, tmp_path_factory.mktemp("release")))
+        sources = extract(LAST_RELEASE, tmp_path_factory.mktemp("release"))
+        # Both releases may have the same version, and the nodes that `up` forks print nothing on import.
+        serving = sources / "node/runtime/serving.py"
+        serving.write_text(serving.read_text().replace('"blumfeld %s, %s"', f'"blumfeld %s, %s: {OLD_CODE_MARK}"'))
+        with (sources / "node/registry/server.py").open("a") as source:
+            source.write(f"print({OLD_CODE_MARK!r}, flush=True)\n")
+        yield str(sources)
 
 
 @contextmanager
@@ -255,7 +269,7 @@ def test_every_kind_of_state_survives_the_upgrade_and_the_way_back(tmp_path, mon
                 monkeypatch.setenv("PYTHONPATH", last_release)
                 lab.restart_all(load)
             write_state(lab, random.Random(0), "after")
-            assert call(f"{cluster.local.schema_registry_url}/v1/metadata/version")["version"] != VERSION
+            assert OLD_CODE_MARK in cluster.local.server_log_file("registry").read_text()
             assert read_boxes(lab) == 2 * [LID], "the last release serves both ids"
             monkeypatch.delenv("PYTHONPATH")
             lab.restart_all(load)
