@@ -8,6 +8,7 @@ from confluent_kafka import Producer as LibrdkafkaProducer
 
 from blumfeld import Avro, SchemaRegistry, SchemaText
 from blumfeld.sync import Admin, Producer, ShareConsumer
+from client.admin.admin import ConfigResource, ResourceType
 from client.offsets import OffsetAndMetadata
 from client.producer.partitioner import partition_by_name
 from cluster.ids import TopicPartition
@@ -15,6 +16,7 @@ from testkit.local.free_ports import free_ports
 from tests.console.pages import button, choose, confirm, dialog, expect, stat, submit
 from tests.e2e.commands.consoles import standalone_console
 from tests.e2e.harness import blumfeld, wait_for
+from tools.changes.settings import config_changes
 
 BILL = {"type": "record", "name": "Bill", "fields": [{"name": "cents", "type": "long"}]}
 
@@ -134,6 +136,36 @@ def test_a_limit_that_all_brokers_share_cannot_be_set_for_one(lab, page):
     lab[1].post("broker/configure", expect=400, broker=1, configs={"message.max.bytes": "5000"})
     refused = command(lab, "cluster", "config", "--broker", "1", "--set", "message.max.bytes=5000", check=False)
     assert "set it for all brokers" in refused.stderr
+
+
+def test_a_brokers_own_limit_is_shown_with_the_value_in_force(lab, page):
+    broker = ConfigResource(ResourceType.BROKER, "1")
+    with Admin(bootstrap_servers=lab[0].bootstrap) as admin:
+        admin.alter_configs(broker, config_changes({"message.max.bytes": "5000000"}))
+        try:
+            page.goto(f"{lab[1].url}#/brokers/2?filter=message.max.bytes")
+            expect(page.get_by_text("5000000 is in force")).to_be_visible()
+        finally:
+            admin.alter_configs(broker, config_changes({"message.max.bytes": None}))
+    expect(page.get_by_text("is in force")).to_have_count(0)
+
+
+@pytest.mark.parametrize(
+    ("key", "value", "message"),
+    [
+        ("cleanup.policy", "compact", "line 1: the topic is compacted, and the record has no key"),
+        ("max.message.bytes", "500", "line 2: the record is larger than the topic's max.message.bytes=500"),
+    ],
+)
+def test_the_check_of_a_file_refuses_what_its_topic_would_refuse(lab, page, tmp_path, key, value, message):
+    command(lab, "topic", "create", key, "--set", f"{key}={value}")
+    (file := tmp_path / "a.txt").write_text("a\n" + "b" * 600)
+    page.goto(f"{lab[1].url}#/topics/{key}/records")
+    choose(page, "More", "Load file")
+    dialog(page).get_by_label("File", exact=True).set_input_files(file)
+    submit(page, "Check")
+    expect(page.get_by_text(message)).to_be_visible()
+    expect(button(page, "Load now")).to_have_count(0)
 
 
 def test_a_topic_with_a_schema_gets_unencoded_records_only_by_choice(lab, page, tmp_path):

@@ -1,6 +1,7 @@
 """What the pages show is true during an outage and after it."""
 
 import re
+import time
 
 from blumfeld.sync import Producer
 from tests.console.pages import button, choose, confirm, dialog, expect, stat
@@ -33,8 +34,11 @@ def test_a_lost_quorum_keeps_its_stall_and_its_errors_end_with_it(lab, page, bro
     page.goto(console.url)
     button(page, "Start test load").click()
     expect(stat(page, "Acknowledged")).to_have_text(re.compile(r"\d{3}"))
-    for node_id in (1, 2):
+    # The active controller survives, and proposes changes that wait for the quorum.
+    killed = sorted({1, 2, 3} - {cluster.active_controller()})
+    for node_id in killed:
         cluster.kill(node_id)
+    lost_ms = time.time() * 1000
     records = browser.new_page()
     try:
         records.goto(f"{console.url}#/topics/test-load")
@@ -47,7 +51,8 @@ def test_a_lost_quorum_keeps_its_stall_and_its_errors_end_with_it(lab, page, bro
         expect(page.get_by_text("The controllers have lost their quorum")).to_be_visible()
         expect(error := records.get_by_role("region", name="Records").locator(".notice.bad")).to_be_visible()
     finally:
-        cluster.start(1, 2)
+        restarted_ms = time.time() * 1000
+        cluster.start(*killed)
     expect(page.get_by_text("Everything was read again: 0 lost")).to_be_visible(timeout=LONG_MS)
     expect(page.get_by_role("region", name="Test load").locator(".notice.bad")).to_have_count(0)
     expect(stat(page, "Longest stall")).to_have_text(re.compile(r"^\d+ s"))
@@ -55,3 +60,7 @@ def test_a_lost_quorum_keeps_its_stall_and_its_errors_end_with_it(lab, page, bro
     expect(error).to_have_count(0)
     expect(records.locator(".record").first).to_be_visible()
     records.close()
+    view = console.get("overview")
+    decided = [*view["incidents"], *(each for each in view["events"] if each["source"] == "decision")]
+    assert decided
+    assert [each for each in decided if lost_ms < each["time_ms"] < restarted_ms] == []

@@ -1,9 +1,16 @@
 """The API of the page of the brokers: their state and their settings."""
 
+from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import asdict
-from typing import Any
+from typing import Any, Final
 
-from client.admin.admin import ConfigResource, ResourceType
+from client.admin.admin import ConfigEntry, ConfigResource, ResourceType
+from cluster.config.differences import AGREED_KEYS, agreed_values_of
+from cluster.config.keys import BROKER_KEYS
+from cluster.config.policies import Own
+from cluster.config.properties import BrokerProperties
+from cluster.config.values import ConfigError
 from cluster.errors import KafkaError
 from tools.changes.settings import check_settings, config_changes, is_agreed, is_blumfeld
 from tools.console.overview import UNKNOWN
@@ -11,6 +18,9 @@ from tools.console.rights import needing
 from tools.console.session import Session
 from tools.http.arguments import INT32_MAX, Arguments, BadRequest
 from tools.reports.config_units import without_units
+
+_OTHERS_TIMEOUT_MS: Final = 2000
+_AGREED_NAMES: Final = {*AGREED_KEYS, *(name for name, key in BROKER_KEYS.items() if key.differing is Own.OTHER_UNIT)}
 
 
 async def list_brokers(session: Session, arguments: Arguments) -> dict[str, Any]:
@@ -34,9 +44,11 @@ async def settings(session: Session, arguments: Arguments) -> dict[str, Any]:
             raise entries
     meanings = await session.meanings_admin.meanings(resource)
     has_agreement = await is_blumfeld(admin)
+    overruling = await _overruling_values(session, broker, entries) if has_agreement else {}
     return {
         "brokers": brokers,
         "broker": broker,
+        "knows_values_in_force": overruling is not None,
         "configs": [
             {
                 "name": entry.name,
@@ -45,11 +57,36 @@ async def settings(session: Session, arguments: Arguments) -> dict[str, Any]:
                 "is_read_only": entry.is_read_only,
                 "is_sensitive": entry.is_sensitive,
                 "is_agreed": has_agreement and is_agreed(entry.name),
+                "value_in_force": (overruling or {}).get(entry.name),
                 "doc": meanings.get(entry.name),
             }
             for entry in entries
         ],
     }
+
+
+async def _overruling_values(session: Session, broker: int, entries: Sequence[ConfigEntry]) -> dict[str, str] | None:
+    """Return the values in force that differ from the broker's own, or None if another broker's are unknown."""
+    snapshot = session.monitor.snapshot
+    others = [node for node in snapshot.nodes if node.broker is not None and node.id != broker] if snapshot else []
+    if snapshot is None or any(node.broker != "in service" for node in others):
+        return None
+    resources = [ConfigResource(ResourceType.BROKER, str(node.id)) for node in others]
+    with suppress(KafkaError, ConfigError):
+        values = [_agreed_values(entries)]
+        for each in (await session.admin.describe_configs(resources, timeout_ms=_OTHERS_TIMEOUT_MS)).values():
+            if isinstance(each, KafkaError):
+                return None
+            values.append(_agreed_values(each))
+        in_force = {name: rule([each[name] for each in values]) for name, rule in AGREED_KEYS.items()}
+        return {name: value for name, value in in_force.items() if value != values[0][name]}
+    return None
+
+
+def _agreed_values(entries: Sequence[ConfigEntry]) -> dict[str, str]:
+    """Raises ConfigError."""
+    texts = {each.name: each.value for each in entries if each.value is not None and each.name in _AGREED_NAMES}
+    return agreed_values_of(BrokerProperties.of(texts))
 
 
 async def configure(session: Session, arguments: Arguments) -> dict[str, Any]:

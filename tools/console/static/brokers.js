@@ -13,8 +13,8 @@ const ORIGINS = {
   STATIC_BROKER: "from its file",
 };
 
-const AGREEMENT =
-  "If brokers have different limits or retention, all use the value that accepts or keeps the most. A topic's configuration shows the value in force.";
+const AGREEMENT = "If brokers have different limits or retention, all use the value that accepts or keeps the most.";
+const UNKNOWN_AGREEMENT = "Another broker does not respond, so the values in force are unknown.";
 
 const isDynamic = (entry) => entry.source.startsWith("DYNAMIC");
 
@@ -69,9 +69,9 @@ export function brokersPage({ show, guard, signal }, broker = "") {
       filter = text;
       render();
     };
-    const originOf = (entry) =>
-      ORIGINS[entry.source] &&
-      `${ORIGINS[entry.source]}${entry.is_agreed && entry.source === "DYNAMIC_BROKER" ? "; may not be in force" : ""}`;
+    const originOf = ({ source, value_in_force: inForce }) =>
+      [ORIGINS[source], inForce !== null && `${inForce || "no value"} is in force`].filter(Boolean).join("; ");
+    const legend = view?.knows_values_in_force ? AGREEMENT : `${AGREEMENT} ${UNKNOWN_AGREEMENT}`;
     const entries = view?.configs.toSorted((a, b) => isDynamic(b) - isDynamic(a));
     show(
       heading("Brokers"),
@@ -79,7 +79,7 @@ export function brokersPage({ show, guard, signal }, broker = "") {
       failure
         ? card("Settings", null, notice("warn", failure.message))
         : view && settingsCard(`Settings of broker ${view.broker}`, entries, { filter, onchange, edit, originOf }),
-      !failure && entries?.some((entry) => entry.is_agreed) && h("p.legend", AGREEMENT),
+      !failure && entries?.some((entry) => entry.is_agreed) && h("p.legend", legend),
     );
   }
 
