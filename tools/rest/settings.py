@@ -82,7 +82,7 @@ def consumer_settings(target: Target) -> dict[str, Setting]:
     settings = _settings(
         target,
         CONSUMER_KEYS,
-        auto_offset_reset="latest",
+        auto_offset_reset="earliest",
         isolation_level="read_committed",
         fetch_max_bytes=_FETCH_BYTES,
         session_timeout_ms=10_000,

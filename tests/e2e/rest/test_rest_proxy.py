@@ -686,3 +686,11 @@ def test_no_acknowledged_record_is_lost_or_missed_while_leaders_and_the_proxy_ar
         stored = read_all(load(tmp_path).bootstrap_servers, topic, 3)
         assert acknowledged <= {json.loads(value) for records in stored.values() for _, value in records}
         assert acknowledged <= handled
+
+
+def test_an_instance_with_default_settings_skips_no_record_of_a_partition_without_a_commit(proxy):
+    topic = proxy.topic()
+    proxy.write(topic, [1])
+    uri = proxy.call("POST", f"/consumers/{topic}", {"format": "json"})["base_uri"]
+    proxy.call("POST", f"{uri}/subscription", {"topics": [topic]})
+    assert proxy.read(uri, timeout=20_000) == [1]
