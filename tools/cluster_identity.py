@@ -1,6 +1,7 @@
 """Finds out which cluster responds at an address. Local clusters reuse each other's ports, so those prove nothing."""
 
 import asyncio
+from collections.abc import Awaitable
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
@@ -14,6 +15,7 @@ from tools.local_cluster import cluster_id_in, shell_path, vacant_servers
 from tools.target import Target
 
 _TIMEOUT_MS_MAX: Final = 5000
+_WATCH_INTERVAL_S: Final = 0.2
 
 
 async def cluster_id_at(target: Target) -> str | None:
@@ -42,3 +44,25 @@ async def check_local_cluster(directory: Path, target: Target) -> None:
                 subject=server,
                 advice=f"stop the other cluster, and start this one: blumfeld up --dir {shell_path(directory)}",
             )
+
+
+async def while_own_cluster(work: Awaitable[None], directory: Path, target: Target) -> None:
+    """Await `work`. Cancel it, and raise KafkaError, once another cluster responds in place of the directory's."""
+
+    async def watch() -> None:
+        while True:
+            await asyncio.sleep(_WATCH_INTERVAL_S)
+            await check_local_cluster(directory, target)
+
+    task = asyncio.current_task()
+    assert task is not None
+    watcher = asyncio.create_task(watch(), name="check of the cluster's id")
+    watcher.add_done_callback(lambda done: done.cancelled() or task.cancel())
+    try:
+        await work
+    except asyncio.CancelledError:
+        if watcher.done():
+            watcher.result()
+        raise
+    finally:
+        watcher.cancel()

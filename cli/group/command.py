@@ -5,7 +5,7 @@ from typing import Final
 import click
 
 from cli import failures
-from cli.options import HELP_OPTIONS, Target, format_option, in_doubt_option, parse_settings, target_options
+from cli.options import HELP_OPTIONS, Target, format_option, in_doubt_option, parse_assignments, target_options
 
 _STATES: Final = (
     "Stable",
@@ -121,7 +121,7 @@ def seek(name: str, where: str, topics: tuple[str, ...], share: bool, dry_run: b
     "--set",
     "changes",
     multiple=True,
-    callback=parse_settings,
+    callback=parse_assignments,
     metavar="KEY=VALUE",
     help="Set a group key; may be repeated.",
 )

@@ -161,7 +161,7 @@ def cat(
         template = (
             ("" if key_delimiter is None else "%k" + _literal(key_delimiter)) + "%s" + _literal(delimiter or "\\n")
         )
-    begin, until = "end" if group is not None else "beginning", None
+    begin, until = None if group is not None else "beginning", None
     for offset in offsets:
         if stop := _UNTIL.fullmatch(offset):
             until = f"@{stop[1]}"

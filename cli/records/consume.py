@@ -2,12 +2,11 @@
 
 import sys
 from collections.abc import Collection
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 import click
 
-from cli import failures
-from cli.options import HELP_OPTIONS, Target, duration_ms, partitions_option, target_options
+from cli.options import HELP_OPTIONS, Target, duration_ms, partitions_option, run_watched, target_options
 from cli.records.filters import filter_options
 from cli.schema.options import registry_options
 from cli.terminal import printable_bytes, shell_word
@@ -20,6 +19,9 @@ if TYPE_CHECKING:
     from tools.reports.record_filter import RecordFilter
     from tools.search.selection import Selection
 
+#: Where a group may start in a partition without a committed offset -> its auto.offset.reset.
+_RESET_POLICIES: Final = {"beginning": "earliest", "earliest": "earliest", "end": "latest", "latest": "latest"}
+
 
 @click.command(context_settings=HELP_OPTIONS)
 @click.argument("topics", nargs=-1, required=True, metavar="TOPIC...")
@@ -28,7 +30,7 @@ if TYPE_CHECKING:
     "begin",
     metavar="WHERE",
     help="beginning, end, an offset, -N for the last N, 2026-03-01T12:00:00, @MILLISECONDS, 10m for ten minutes ago.  "
-    "[default: end; with --until, --latest or --count-by, beginning]",
+    "[default: end; with --group, --until, --latest or --count-by, beginning]",
 )
 @click.option("--from-beginning", is_flag=True, help="Kafka's spelling of --from beginning.")
 @partitions_option
@@ -177,12 +179,11 @@ def consume(
             decode = not wanted.is_empty
     decodings = {field: "text" if each == "auto" and not decode else each for field, each in chosen.items()}
     options = {} if committed is None else {"isolation.level": "read_committed" if committed else "read_uncommitted"}
-    if group is not None and begin is not None:
-        options["auto.offset.reset"] = "earliest" if begin in ("beginning", "earliest") else "latest"
+    default = "beginning" if until is not None or is_summary else "end"
     start(
         registry.target.with_options(options),
         *dict.fromkeys(topics),
-        begin=f"-{tail}" if tail is not None else begin or ("beginning" if until is not None or is_summary else "end"),
+        begin=f"-{tail}" if tail is not None else begin or (default if group is None else None),
         partitions=partitions,
         group=group,
         share=share,
@@ -209,7 +210,7 @@ def consume(
 def start(
     target: Target,
     *topics: str,
-    begin: str,
+    begin: str | None,
     partitions: tuple[int, ...],
     group: str | None,
     limit: int | None,
@@ -233,7 +234,8 @@ def start(
 ) -> None:
     """Validate the options and run the consume command. Raises click exceptions.
 
-    With `like_kcat`, error messages use kcat's option names and JSON output uses kcat's fields.
+    With `like_kcat`, error messages use kcat's option names and JSON output uses kcat's fields. Without `begin`, a
+    group starts where its client settings say.
     """
     from cli.records import run_consume
     from cli.records.record_format import (
@@ -244,7 +246,7 @@ def start(
         render_json,
         render_kcat_json,
     )
-    from cli.records.results import CountPrinter, Printer, Results
+    from cli.records.results import CountPrinter, Printer, Results, csv_start
     from cluster.host.clock import SystemClock
     from tools.positions import PositionError, parse_position
     from tools.search.columns import CsvFormat, split_paths
@@ -255,7 +257,7 @@ def start(
         raise click.UsageError(f"{'-J' if like_kcat else '--json'} and -f cannot be combined")
     if group is not None and partitions:
         raise click.UsageError("--group shares all partitions among its members: it does not take -p")
-    if group is not None and begin not in ("beginning", "earliest", "end", "latest"):
+    if group is not None and begin is not None and begin not in _RESET_POLICIES:
         raise click.UsageError(
             "a group resumes at its committed offsets -> change them: "
             f"blumfeld group seek {shell_word(group)} --to {shell_word(begin)}"
@@ -270,7 +272,7 @@ def start(
             render = printer.render
         elif csv_columns is not None:
             csv = CsvFormat(split_paths(csv_columns))
-            printer = Printer(csv.header)
+            printer = Printer(csv_start() + csv.header)
             render = (lambda record: printable_bytes(csv.render(record))) if sys.stdout.isatty() else csv.render
             notes.append(csv.columns.notes)
         elif as_json:
@@ -279,7 +281,7 @@ def start(
             template = "%s\\n" if template is None else template
             render = compile_format(template, for_terminal=sys.stdout.isatty(), null=b"NULL" if shows_nulls else b"")
         now_ms = SystemClock().wall_ms()
-        position = parse_position(begin, now_ms)
+        position = parse_position(begin or "beginning", now_ms)
         option = "--until"
         end = None if until is None else parse_position(until, now_ms)
     except FormatError as error:
@@ -306,10 +308,13 @@ def start(
         from cli.records import run_share
 
         (topic,) = topics
-        failures.run(run_share.consume(target, topic, share, output, limit=limit, exit_at_end=exit_at_end, quiet=quiet))
+        run_watched(
+            run_share.consume(target, topic, share, output, limit=limit, exit_at_end=exit_at_end, quiet=quiet), target
+        )
         return
     if group is not None:
-        target = target.with_options({"group.id": group})
+        reset = {} if begin is None else {"auto.offset.reset": _RESET_POLICIES[begin]}
+        target = target.with_options({"group.id": group, **reset})
     options = run_consume.ConsumeOptions(
         topics=topics,
         position=position,
@@ -323,7 +328,7 @@ def start(
     )
     is_search = wanted is not None or latest or count_by is not None
     results = Results(output, printer, latest=latest, is_search=is_search, notes=notes)
-    failures.run(run_consume.consume(target, options, results, quiet=quiet))
+    run_watched(run_consume.consume(target, options, results, quiet=quiet), target)
 
 
 def _with_decoding_hint(render: "FilteredRender") -> "FilteredRender":

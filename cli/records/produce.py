@@ -6,7 +6,7 @@ import click
 from click.core import ParameterSource
 
 from cli import failures
-from cli.options import HELP_OPTIONS, given_settings, parse_assignments, target_options
+from cli.options import HELP_OPTIONS, given_settings, parse_pairs, target_options
 from cli.schema.options import registry_options
 from tools.files.formats import FORMATS, FORMATS_OF, HEAD_BYTES, format_of
 from tools.files.text import TextDecoder
@@ -58,7 +58,7 @@ def _check_encoding(ctx: click.Context, param: click.Parameter, value: str | Non
     "--header",
     "headers",
     multiple=True,
-    callback=parse_assignments,
+    callback=parse_pairs,
     metavar="NAME=VALUE",
     help="A header for every record; may be repeated.",
 )

@@ -1,6 +1,9 @@
 """What `consume` does with the records that it reads: print them, count them, or keep the newest of each key."""
 
+import codecs
 import json
+import os
+import stat
 import sys
 from collections.abc import Callable, Sequence
 from itertools import islice
@@ -18,6 +21,15 @@ from tools.search.latest import LatestTable, TableTooLarge
 
 TABLE_BYTES_MAX = 512 * 2**20
 _LINES_PER_WRITE: Final = 5000
+
+
+def csv_start() -> bytes:
+    """Return what precedes CSV output: in a new file, the byte-order mark without which Excel misreads UTF-8."""
+    try:
+        status = os.fstat(sys.stdout.fileno())
+    except OSError:
+        return b""
+    return codecs.BOM_UTF8 if stat.S_ISREG(status.st_mode) and not status.st_size else b""
 
 
 class Printer:
@@ -43,7 +55,7 @@ class CountPrinter(Printer):
     """Counts the results of its `render`, and prints the counts in the end. Raises FilterError."""
 
     def __init__(self, path: str, style: str) -> None:
-        super().__init__()
+        super().__init__(csv_start() if style == "csv" else b"")
         self.columns, self._style, self._counts = Columns([path]), style, ValueCounts()
 
     def render(self, record: ConsumerRecord) -> bytes:
@@ -63,6 +75,7 @@ class CountPrinter(Printer):
             lines = [csv_row(row).decode() for row in ((path, "count"), *((value, str(n)) for value, n in rows))]
         else:
             lines = [table(("COUNT", path), ((str(n), "(missing)" if it is None else it) for it, n in rows)), "\n"]
+        super().write(())
         echo("".join(lines), nl=False)
 
     def notes(self) -> list[str]:

@@ -3,7 +3,7 @@
 import click
 
 from cli.nodes.errors import reporting_errors
-from cli.options import HELP_OPTIONS, Target, target_options
+from cli.options import HELP_OPTIONS, Target, run_watched, target_options
 from client.schemas.format import LEVELS
 
 
@@ -48,7 +48,6 @@ def registry(
     \b
       blumfeld registry -b kafka:9092
     """
-    from cli import failures
     from cli.http_servers import announce, open_listener
     from cluster.config.tls import CertificateStores, Store
     from node.registry.server import serve, tls_context
@@ -71,4 +70,4 @@ def registry(
             tls_context(certificate)
         listener = open_listener(host, port, descriptor)
     announce("schema registry", "registry", host, listener, has_tls=bool(key_store))
-    failures.run(serve(listener, settings))
+    run_watched(serve(listener, settings), target)

@@ -5,7 +5,7 @@ from dataclasses import replace
 import click
 
 from cli.nodes.errors import reporting_errors
-from cli.options import HELP_OPTIONS, target_options
+from cli.options import HELP_OPTIONS, run_watched, target_options
 from cli.schema.options import registry_options
 from tools.registry_target import RegistryTarget
 
@@ -63,7 +63,6 @@ def rest_proxy(
       blumfeld rest-proxy -b kafka:9092 --registry http://registry:8081
       curl localhost:8082/topics/orders/records -d '{"id": 1}'
     """
-    from cli import failures
     from cli.http_servers import announce, open_listener
     from cluster.config.tls import CertificateStores, Store
     from tools.http.web_pages import WebPageGuard
@@ -84,4 +83,4 @@ def rest_proxy(
         certificate_of(settings)
         listener = open_listener(host, port, descriptor)
     announce("REST proxy", "rest-proxy", host, listener, has_tls=bool(key_store))
-    failures.run(serve(listener, settings))
+    run_watched(serve(listener, settings), registry.target)

@@ -11,7 +11,7 @@ from cli.options import (
     HELP_OPTIONS,
     Target,
     format_option,
-    parse_settings,
+    parse_assignments,
     partitions_option,
     target_options,
     throttle_option,
@@ -25,7 +25,7 @@ _CONFIG: Final = click.option(
     "--config",
     "configs",
     multiple=True,
-    callback=lambda *arguments: tuple(without_units(dict(parse_settings(*arguments))).items()),
+    callback=lambda *arguments: tuple(without_units(dict(parse_assignments(*arguments))).items()),
     metavar="KEY=VALUE",
     help="Set a topic key, also with a unit such as 7d or 10GiB; may be repeated.",
 )

@@ -66,6 +66,8 @@ def test_a_value_that_looks_like_an_option_is_no_repetition():
     ("line", "message"),
     [
         ("topic alter t --set retention.ms=1 --set retention.ms=2", "two different values"),
+        ("cluster config --set num.partitions=1 --set num.partitions=2", "two different values"),
+        ("topic delete t -X bootstrap.servers=127.0.0.1:1 -X bootstrap.servers=127.0.0.1:2", "two different values"),
         ("topic alter t --set retention.ms=1 --unset retention.ms", "both set and unset"),
         ("topic alter t --unset retension.ms", "has no setting retension.ms"),
         ("quota set producer_byte_rate=1 producer_byte_rate=2 --user a", "given twice"),

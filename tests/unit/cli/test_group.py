@@ -151,6 +151,29 @@ def test_consuming_with_a_group_resumes_and_commits_the_printed_records(run: Run
     assert len(rest.output.split()) == 1
 
 
+@pytest.mark.parametrize(
+    ("line", "printed"),
+    [
+        ("consume orders -g billing", "c d e f"),
+        ("cat -G billing orders", "c d e f"),
+        ("consume orders -g billing --from end", "c"),
+        ("cat -G billing orders -o end", "c"),
+        ("cat -G billing orders -X auto.offset.reset=latest", "c"),
+        ("cat -G billing orders -X auto.offset.reset=latest -o beginning", "c d e f"),
+    ],
+)
+def test_a_group_skips_the_records_of_a_new_partition_only_if_it_is_told_to(run, orders, line, printed):
+    del orders.groups.groups["billing"].committed[B]
+    assert sorted(run(*line.split(), "-e", "-q").stdout.split()) == printed.split()
+
+
+@pytest.mark.parametrize("line", ["consume orders -g billing", "cat -G billing orders"])
+def test_a_group_without_automatic_commits_only_looks_at_its_records(run, orders, line):
+    before = dict(orders.groups.groups["billing"].committed)
+    assert len(run(*line.split(), "-e", "-q", "-X", "enable.auto.commit=false").stdout.split()) == 4
+    assert orders.groups.groups["billing"].committed == before
+
+
 def test_tail_prints_the_last_records_and_conflicting_options_are_rejected(run: Run, orders: FakeCluster) -> None:
     assert run("consume", "orders", "--tail", "1", "-e", "-q", "-p", "0").output == "c\n"
     assert run("consume", "orders", "--tail", "1", "--from", "end").exit_code == 2

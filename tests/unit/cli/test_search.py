@@ -1,11 +1,13 @@
 """`consume` as a search: filters, counts, CSV and the table of the newest values."""
 
+import codecs
 import csv
 import io
 import json
 import subprocess
 import sys
 from collections import Counter
+from contextlib import redirect_stdout
 
 import duckdb
 import pytest
@@ -13,6 +15,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from cli.records import results, run_consume
+from cli.records.consume import consume
 from cluster.records.record import ControlType, EndTxnMarker, NewRecord, build_batch, build_end_txn_marker
 from tests.unit.cli.cluster_states import put
 from tools.search import counts, time_range
@@ -236,3 +239,14 @@ def test_a_search_finds_and_counts_what_a_plain_loop_does(fake, run, monkeypatch
     assert f"skipped {offsets - read} offset" in result.stderr if offsets > read else "skipped" not in result.stderr
     lines = map(json.loads, run("consume", *options, "--count-by", "@.topic").stdout.splitlines())
     assert {each["value"]: each["count"] for each in lines} == counts
+
+
+@pytest.mark.parametrize("options", [("--until", "end"), ("--latest",), ("--count-by", "@.key")])
+def test_only_a_new_csv_file_gets_the_byte_order_mark_that_excel_needs(fake, run, tmp_path, options):
+    fake.add_topic("t")
+    run("produce", "t", "--key", "Jürgen", given="a\n")
+    piped = run("consume", "t", "--csv", *options).stdout_bytes
+    for _ in range(2):
+        with (tmp_path / "a.csv").open("a") as file, redirect_stdout(file):
+            consume.main(["t", "--csv", *options], standalone_mode=False)
+    assert (piped[:1], (tmp_path / "a.csv").read_bytes()) == (b'"', codecs.BOM_UTF8 + piped * 2)
