@@ -13,8 +13,10 @@ from pathlib import Path
 import kubernetes_validate
 import pytest
 import yaml
+from click.testing import CliRunner
 
 from cli.container.settings import read_container
+from cli.main import main
 from client import VERSION
 from cluster.config.further_brokers import further_brokers
 from cluster.config.node import node_config
@@ -400,3 +402,6 @@ def test_only_the_last_job_applies_the_file_and_passes_each_confirmation_as_one_
     assert calls[-1].endswith(
         "-registry.n.svc:8081|--skip|services|--confirm|a/partitions=2|--confirm|o'b/remove:group:a b*|"
     )
+    # The job repeats this command until it succeeds, so only a missing registry may make it fail.
+    waiting = calls[1].replace("blumfeld-registry.n.svc:8081", "127.0.0.1:1").split("|")[3:-1]
+    assert "does not respond" in CliRunner().invoke(main, waiting).output
