@@ -6,14 +6,16 @@ from collections import defaultdict
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
+from graphlib import CycleError, TopologicalSorter
 from pathlib import Path
 from typing import Any, Final
+from urllib.parse import quote
 
 import yaml
 
 from client.admin.admin import ResourceType
 from client.schemas.format import InvalidSchema, compared_versions
-from client.schemas.registry import SchemaRegistry, SchemaVersion, context_of
+from client.schemas.registry import SchemaRegistry, SchemaRegistryError, SchemaVersion, context_of
 from cluster.config.values import ConfigError
 from cluster.security.acls import Acl
 from cluster.security.scram import ScramMechanism
@@ -22,11 +24,18 @@ from tools.declared.grant_lines import service_fields
 from tools.declared.state import Configs, Security, StateReader
 from tools.declared.subjects import TypedSchema, conflicts_of, in_threads, parse_stored
 from tools.declared.yaml_nodes import read_yaml
+from tools.names import check_name
 from tools.security.quotas import entity_text
 
 _SUFFIXES: Final = {"AVRO": ".avsc", "PROTOBUF": ".proto", "JSON": ".json"}
 _NUMBER: Final = re.compile(r"0|-?[1-9][0-9]{0,18}")
 _STEM_CHARS_MAX: Final = 100
+#: The fields of a version, and of a subject's config, that a file cannot declare.
+_VERSION_FIELDS: Final = {"metadata": "metadata", "ruleSet": "rules"}
+_CONFIG_FIELDS: Final = (
+    *("alias", "normalize", "compatibilityGroup"),
+    *("defaultMetadata", "overrideMetadata", "defaultRuleSet", "overrideRuleSet"),
+)
 
 
 @dataclass(slots=True)
@@ -41,7 +50,7 @@ class Export:
     def write(self, path: Path) -> None:
         """Write the file last, so that it is never there without its schemas. Raises OSError, and replaces no file."""
         for name, text in (*self.schema_files.items(), (path.name, _as_yaml(self.sections))):
-            (path.parent / name).parent.mkdir(exist_ok=True)
+            (path.parent / name).parent.mkdir(parents=True, exist_ok=True)
             with (path.parent / name).open("x", encoding="utf-8", newline="\n") as file:
                 file.write(text)
 
@@ -63,7 +72,8 @@ async def read_export(
         if (groups := await reader.list_configured_groups()) is None:
             export.left_out.append("the configs of queues, which this cluster cannot list")
         configs = await reader.read_configs(ResourceType.GROUP, groups or ())
-        export.sections["queues"] = {name: _config_fields(each) for name, each in configs.items() if each.own}
+        names = _declarable("queue", [name for name, each in configs.items() if each.own], export)
+        export.sections["queues"] = {name: _config_fields(configs[name]) for name in names}
     if registry is not None:
         export.sections["subjects"] = await asyncio.to_thread(_subjects, registry, schema_directory(path).name, export)
     return export
@@ -78,6 +88,17 @@ async def _topics(reader: StateReader, export: Export) -> dict[str, Any]:
         replicas = {"replicas": factors.pop()} if len(factors) == 1 else {}
         topics[name] = {"partitions": len(found[name].partitions), **replicas, **_config_fields(configs)}
     return topics
+
+
+def _declarable(noun: str, names: Collection[str], export: Export) -> list[str]:
+    kept = []
+    for name in names:
+        try:
+            check_name(noun, name)
+            kept.append(name)
+        except ConfigError:
+            export.left_out.append(f"the {noun} {name!r}, whose name a file cannot declare")
+    return kept
 
 
 def _config_fields(configs: Configs) -> dict[str, Any]:
@@ -127,7 +148,7 @@ def _subjects(registry: SchemaRegistry, directory: str, export: Export) -> dict[
         )
         return level, versions, _find_breaking(registry, level, versions)
 
-    names = registry.subjects()
+    names = _declarable("subject", registry.subjects(), export)
     found = dict(zip(names, in_threads(read, names), strict=True))
     positions = {(name, each.version): number for name in names for number, each in enumerate(found[name][1], 1)}
 
@@ -138,12 +159,9 @@ def _subjects(registry: SchemaRegistry, directory: str, export: Export) -> dict[
             for each in version.schema.references
         }
 
-    while broken := [
-        name for name in found if any(set(references_of(each).values()) - positions.keys() for each in found[name][1])
-    ]:
-        export.left_out += [f"the subject {name}, which imports a deleted schema" for name in broken]
-        found = {name: each for name, each in found.items() if name not in broken}
-        positions = {key: number for key, number in positions.items() if key[0] in found}
+    imports = {name: {key for each in found[name][1] for key in references_of(each).values()} for name in names}
+    found = {name: found[name] for name in _with_declarable_imports(imports, positions.keys(), export)}
+    export.left_out += [text for each in in_threads(lambda name: _extras(registry, name), found) for text in each]
     subjects, stems = {}, set[str]()
     for name, (level, versions, breaking) in found.items():
         stem, schemas = _unique(re.sub(r"[^\w.-]+", "_", name, flags=re.ASCII)[:_STEM_CHARS_MAX], stems), list[Any]()
@@ -155,6 +173,39 @@ def _subjects(registry: SchemaRegistry, directory: str, export: Export) -> dict[
             schemas.append({"file": file, **details} if details else file)
         subjects[name] = {"compatibility": level, "schemas": schemas}
     return subjects
+
+
+def _with_declarable_imports(
+    imports: Mapping[str, set[tuple[str, int]]], versions: Collection[tuple[str, int]], export: Export
+) -> list[str]:
+    """`imports` has the versions that each subject imports. Return the subjects whose imports a file can declare."""
+    left = dict(imports)
+    while True:
+        broken = [name for name, keys in left.items() if not all(key in versions and key[0] in left for key in keys)]
+        reason = "which imports a schema that is deleted or left out"
+        if not broken:
+            try:
+                TopologicalSorter({name: {key[0] for key in keys} for name, keys in left.items()}).prepare()
+                return list(left)
+            except CycleError as error:
+                broken, reason = error.args[1][1:], "which imports one of its own versions, directly or not"
+        for name in broken:
+            export.left_out.append(f"the subject {name!r}, {reason}")
+            del left[name]
+
+
+def _extras(registry: SchemaRegistry, name: str) -> list[str]:
+    """Describe what the subject and its latest version have beyond a level and a schema."""
+    path, config = quote(name, safe=""), {}
+    latest = registry._call("GET", f"/subjects/{path}/versions/latest", dict)
+    try:
+        config = registry._call("GET", f"/config/{path}", dict, defaultToGlobal="true")
+    except SchemaRegistryError as error:
+        if error.status != 404:
+            raise
+    extras = [noun for key, noun in _VERSION_FIELDS.items() if latest.get(key)]
+    extras += [f"setting {key}" for key in _CONFIG_FIELDS if config.get(key)]
+    return [f"the {each} of the subject {name!r}" for each in extras]
 
 
 def _find_breaking(registry: SchemaRegistry, level: str, versions: list[SchemaVersion]) -> list[bool]:

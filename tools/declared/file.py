@@ -13,7 +13,7 @@ from cluster.metadata.topic_names import check_topic_name
 from cluster.security.acls import CLUSTER_NAME, WILDCARD, Acl, AclResourceType, PatternType
 from cluster.security.scram import ScramMechanism
 from tools.declared.model import SECTIONS, Declaration, Password, Reference, SchemaFile, Service, Subject, Topic
-from tools.declared.state import UNMANAGED_TOPICS
+from tools.declared.state import STATE_KEYS, UNMANAGED_TOPICS
 from tools.declared.yaml_nodes import Value, read_yaml
 from tools.grants import GRANTS
 from tools.names import check_name, check_user_name
@@ -74,7 +74,11 @@ def _queue(key: Value, value: Value) -> dict[str, str]:
 
 def _configs(fields: Mapping[str, Value]) -> dict[str, str]:
     """The cluster validates the keys and the values, because it knows which ones it has."""
-    return {each.name: each.text() for _, each in fields["configs"].entries()} if "configs" in fields else {}
+    entries = fields["configs"].entries() if "configs" in fields else []
+    for key, value in entries:
+        if value.name.startswith(STATE_KEYS):
+            raise key.error(f"{value.name} holds the state of a tool, which sets it -> remove it from the file")
+    return {each.name: each.text() for _, each in entries}
 
 
 def read_service(key: Value, value: Value, directory: Path) -> Service:

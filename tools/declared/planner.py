@@ -100,12 +100,13 @@ def _plan_services(plan: Plan, services: Mapping[str, Service], found: Security)
     for acl in found.acls:
         by_principal[acl.principal].add(acl)
     allowed = {acl.principal for acl in found.acls if acl.permission is Permission.ALLOW}
+    guarded = set(map(_resource_text, found.acls)) if found.is_open_without_entries else None
     others = (by_principal.keys() | map(user, (*found.mechanisms, *found.quotas))) - set(map(user, services))
     plan.omitted += [f"user {each.removeprefix('User:')}" for each in sorted(others)]
     for name, service in services.items():
         _plan_user(plan, name, service, found)
         has_permissions = bool(allowed if name == WILDCARD else {user(name), user(WILDCARD)} & allowed)
-        _plan_acls(plan, name, service.acls, by_principal[user(name)], has_permissions=has_permissions)
+        _plan_acls(plan, name, service.acls, by_principal[user(name)], guarded, has_permissions=has_permissions)
 
 
 def _plan_user(plan: Plan, name: str, service: Service, found: Security) -> None:
@@ -122,10 +123,16 @@ def _plan_user(plan: Plan, name: str, service: Service, found: Security) -> None
         plan.steps.append(Step("service", name, text, SetQuotas(name, changed)))
 
 
-def _plan_acls(plan: Plan, name: str, wanted: frozenset[Acl], found: set[Acl], *, has_permissions: bool) -> None:
+def _plan_acls(
+    plan: Plan, name: str, wanted: frozenset[Acl], found: set[Acl], guarded: set[str] | None, *, has_permissions: bool
+) -> None:
+    """`guarded` has the resources with an ACL if all users may use the others, and is None otherwise."""
     for resource, acls in _by_resource(wanted - found):
-        is_taken_away = has_permissions and acls[0].permission is Permission.DENY
-        risk = Risk(f"{name}/deny:{resource}", "requests that succeed today can be denied") if is_taken_away else None
+        risk = None
+        if guarded is not None and resource not in guarded:
+            risk = Risk(f"{name}/restrict:{resource}", "its first ACL can deny the resource to all other users")
+        elif has_permissions and acls[0].permission is Permission.DENY:
+            risk = Risk(f"{name}/deny:{resource}", "requests that succeed today can be denied")
         plan.steps.append(Step("service", name, _entries_text(resource, acls), AddAcls(acls), risk))
     for resource, acls in _by_resource(found - wanted):
         is_allowing = acls[0].permission is Permission.ALLOW

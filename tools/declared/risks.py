@@ -43,6 +43,9 @@ _RISKS: Final[dict[str, tuple[Callable[[str, str], bool], str]]] = {
     "remote.storage.enable": (_becomes("false"), "the records that are only in the object store are deleted"),
     "remote.log.delete.on.disable": (_becomes("true"), "turning tiering off deletes the records in the object store"),
     "errors.deadletterqueue.topic.name": (_becomes(""), "jobs that fail are dropped"),
+    "errors.deadletterqueue.group.enable": (_becomes("false"), "the topic takes no more dead letters"),
+    "errors.deadletterqueue.copy.record.enable": (_becomes("false"), "a dead letter lacks the job's key and value"),
+    "share.delivery.count.limit": (_is_lower, "jobs are given up sooner, and dropped without a dead-letter topic"),
     "share.auto.offset.reset": (
         lambda _, new: new.strip() != "earliest",
         "the first jobs of a new partition are skipped",

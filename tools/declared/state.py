@@ -23,12 +23,13 @@ T = TypeVar("T")
 #: The cluster, the registry and the tools create these topics themselves.
 UNMANAGED_TOPICS: Final = INTERNAL_TOPICS | {SCHEMAS, MIRROR_LEDGER, REPLAY_LEDGER}
 #: Tools keep their state in the configs whose keys begin with these texts.
-_STATE_KEYS: Final = (
+STATE_KEYS: Final = (
     *(MIRROR_KEY_PREFIX, COPIES_MARK, UNFINISHED_RESTORE),
     *("leader.replication.throttled.replicas", "follower.replication.throttled.replicas"),
 )
 #: The client has no name for the source of a group's own config.
 _OWN_SOURCES: Final = (ConfigSource.TOPIC, ConfigSource.UNKNOWN)
+_OPEN_WITHOUT_ENTRIES: Final = "allow.everyone.if.no.acl.found"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -44,6 +45,8 @@ class Configs:
 class Security:
     #: None if the cluster has no authorizer.
     acls: Collection[Acl] | None = ()
+    #: Whether the cluster has told that all users may use a resource without ACLs. It is asked only for a new ACL.
+    is_open_without_entries: bool = False
     mechanisms: Mapping[str, Collection[ScramMechanism]] = field(default_factory=dict)
     #: The limits that apply to one user, whatever the client id.
     quotas: Mapping[str, Mapping[str, float]] = field(default_factory=dict)
@@ -96,12 +99,21 @@ class StateReader(RemovalAdmin):
                 of_users[user] = quota.limits
             else:
                 others.append(quota.entity)
+        acls = await _unless(ErrorCode.SECURITY_DISABLED, self.describe_acls())
+        has_new = acls is not None and not set(acls).issuperset(acl for each in services or () for acl in each.acls)
         return Security(
-            acls=await _unless(ErrorCode.SECURITY_DISABLED, self.describe_acls()),
+            acls=acls,
+            is_open_without_entries=has_new and await self._is_open_without_entries(),
             mechanisms={name: [each.mechanism for each in infos] for name, infos in users.items()},
             quotas=of_users,
             other_quotas=others,
         )
+
+    async def _is_open_without_entries(self) -> bool:
+        """The user may lack the permission to read the setting, and a cluster may hide its value."""
+        broker = ConfigResource(ResourceType.BROKER, str((await self.describe_cluster()).brokers[0].node_id))
+        entries = (await self.describe_configs([broker], names=[_OPEN_WITHOUT_ENTRIES]))[broker]
+        return not isinstance(entries, KafkaError) and any((each.value or "").lower() == "true" for each in entries)
 
     async def list_configured_groups(self) -> list[str] | None:
         """Return None for Apache Kafka before 4.1, which cannot list them."""
@@ -128,7 +140,7 @@ def _configs_of(entries: Sequence[ConfigEntry] | KafkaError) -> Configs:
         own={
             each.name: each.value or ""
             for each in known
-            if each.source in _OWN_SOURCES and not each.name.startswith(_STATE_KEYS)
+            if each.source in _OWN_SOURCES and not each.name.startswith(STATE_KEYS)
         },
     )
 

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Final, TypeVar
+from urllib.parse import quote
 
 from client.schemas import format as formats
 from client.schemas.format import InvalidSchema, Schema
@@ -15,6 +16,12 @@ R = TypeVar("R")
 
 _THREADS: Final = 8
 _NO_CHECKS: Final = "NONE"
+#: The steps that a registry refuses in each mode.
+_FORBIDDEN: Final[dict[str, tuple[type, ...]]] = {
+    "READONLY": (RegisterSchema, SetCompatibility),
+    "READONLY_OVERRIDE": (RegisterSchema, SetCompatibility),
+    "IMPORT": (RegisterSchema,),
+}
 #: A schema with its format.
 TypedSchema = tuple[str, Schema]
 
@@ -77,7 +84,23 @@ class Subjects:
             plan.omitted.append(f"subject {name}: the newer version {', '.join(map(str, newer))}")
         if missing or subject.compatibility:
             self._plan_versions(plan, name, missing, versions)
+        mode = self._mode(name) if plan.steps else ""
+        if any(isinstance(each.action, _FORBIDDEN.get(mode, ())) for each in plan.steps):
+            plan.refusals.append(
+                f"subject {name} has the mode {mode}, which forbids these steps -> set the mode READWRITE in the "
+                "registry, or pass --skip subjects"
+            )
         return plan
+
+    def _mode(self, name: str) -> str:
+        """Return nothing if the registry has no modes, or does not tell them to this user."""
+        try:
+            found = self._registry._call("GET", f"/mode/{quote(name, safe='')}", dict, defaultToGlobal="true")
+        except SchemaRegistryError as error:
+            if error.is_outage:
+                raise
+            return ""
+        return str(found.get("mode"))
 
     def _plan_versions(self, plan: Plan, name: str, missing: Sequence[Reference], versions: Sequence[int]) -> None:
         level = present = self._registry.compatibility(name)

@@ -108,7 +108,7 @@ class Value:
                 line = own[name][0]._node.start_mark.line + 1
                 raise key.error(f"{self.name} has the key {name!r} already in line {line} -> merge the two")
             own[name] = key, Value(node, name, self._document)
-        if _MERGE_KEY in own:
+        if _MERGE_KEY in own and own[_MERGE_KEY][0]._plain():
             for merged in own.pop(_MERGE_KEY)[1].items():
                 own = merged._entries(depth + 1) | own
         return own

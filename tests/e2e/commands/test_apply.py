@@ -16,6 +16,7 @@ from blumfeld.sync import Admin
 from blumfeld.testing import local_cluster
 from cli.main import main
 from client.admin.calls import AdminCalls
+from client.schemas.registry import SchemaReference, SchemaText
 from tests.e2e.commands.declared_files import avro, check_cluster, draw
 from tools.registry_target import RegistryTarget
 
@@ -140,6 +141,53 @@ def test_a_mistake_anywhere_in_the_file_changes_nothing(cluster, tmp_path, mista
     blumfeld(cluster, "apply f.yaml", {"subjects": {"old": {"schemas": "empty.avsc"}}})
     assert words in blumfeld(cluster, "apply f.yaml", {"topics": {"new": None}} | mistake, exit_code).output
     assert [each["change"] for each in plan(cluster, {"topics": {"new": None}})["steps"]] == ["create"]
+
+
+@pytest.mark.parametrize(
+    ("mode", "subject"),
+    [("READONLY", {"schemas": "a.avsc"}), ("READONLY", {"compatibility": "FULL"}), ("IMPORT", {"schemas": "a.avsc"})],
+)
+def test_a_subject_whose_mode_forbids_a_step_changes_nothing(cluster, tmp_path, mode, subject):
+    (tmp_path / "a.avsc").write_text(avro())
+    registry_of(cluster)._call("PUT", "/mode/locked", dict, {"mode": mode})
+    file = {"topics": {"unlocked": None}, "subjects": {"locked": subject}}
+    assert f"refused: subject locked has the mode {mode}" in blumfeld(cluster, "apply f.yaml", file, 1).output
+    assert plan(cluster, {"topics": {"unlocked": None}})["steps"]
+
+
+def test_the_first_acl_of_a_topic_that_is_open_to_all_users_needs_a_confirmation():
+    with local_cluster(1, secure=True, settings={"allow.everyone.if.no.acl.found": "true"}) as running:
+        refused = blumfeld(running, "apply f.yaml", "services: {a: {read: t}}", 1).output
+        assert "add --confirm a/restrict:topic:t" in refused
+        blumfeld(running, "apply f.yaml --confirm a/restrict:topic:t")
+
+
+def test_an_export_names_what_it_leaves_out_and_apply_takes_the_rest(cluster):
+    cluster.reset()
+    registry = registry_of(cluster)
+
+    def register(subject, name, imported=None):
+        fields = [{"name": "part", "type": imported[0]}] if imported else []
+        references = [SchemaReference(*imported, 1)] if imported else []
+        registry.set_compatibility(subject, "NONE")
+        registry.register(subject, SchemaText("AVRO", avro(*fields, name=name), references))
+
+    for subject in ("<<", "space ", "circle-a", "own", "gone"):
+        register(subject, "A")
+    register("circle-b", "B", ("A", "circle-a"))
+    register("circle-a", "C", ("B", "circle-b"))
+    register("own", "B", ("A", "own"))
+    register("importer", "B", ("A", "space "))
+    registry.delete("gone")
+    registry._call("POST", "/subjects/owned/versions", dict, {"schema": avro(), "metadata": {"properties": {"a": "b"}}})
+    registry._call("PUT", "/config/%3C%3C", dict, {"normalize": True})
+    left_out = json.loads(blumfeld(cluster, "export new/directory/f.yaml --format json").stdout)["left_out"]
+    assert sorted(each.partition(",")[0] for each in left_out) == [
+        "the metadata of the subject 'owned'",
+        "the setting normalize of the subject '<<'",
+        *(f"the subject {name!r}" for name in ("circle-a", "circle-b", "importer", "own", "space ")),
+    ]
+    assert "has everything" in blumfeld(cluster, "apply new/directory/f.yaml --check").output
 
 
 def test_check_has_its_own_exit_code_and_a_shorter_retention_says_what_it_removes(cluster):

@@ -76,6 +76,7 @@ def test_names_and_values_are_not_converted_by_their_look(tmp_path):
     names = ["on", "010", "null", "1e3", "2027-01-05", "no", "1_000"]
     found = read(tmp_path, "topics:\n" + "".join(f"  {each}: {{configs: {{k: 010}}}}\n" for each in names))
     assert found.topics == dict.fromkeys(names, Topic(configs={"k": "010"}))
+    assert read(tmp_path, "queues: {'<<': {configs: {k: v}}}").queues == {"<<": {"k": "v"}}
     acls = read(tmp_path, "services: {off: {read: [on, 010]}}").services["off"].acls
     assert {(each.principal, each.resource_name) for each in acls} == {("User:off", "on"), ("User:off", "010")}
 
@@ -102,6 +103,8 @@ def test_a_grant_gives_the_same_entries_in_the_file_the_fixtures_and_the_command
         ("topics:\n  - a", 2, "must be a mapping"),
         ("topics:\n  a b:", 2, "only ASCII letters"),
         ("topics:\n  _schemas:", 2, "internal topic"),
+        ("topics:\n  a:\n    configs: {leader.replication.throttled.replicas: '*'}", 3, "state of a tool"),
+        ("topics:\n  a:\n    configs: {blumfeld.mirror.source: b}", 3, "state of a tool"),
         ("topics:\n\ta:", 2, "not valid YAML"),
         ("topics: {}\n---\ntopics: {}", 2, "single document"),
         ("topics: !!python/object:os.system {}", 1, "tags"),

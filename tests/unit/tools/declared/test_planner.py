@@ -28,8 +28,9 @@ def topic_plan(topic, own=None, inherited=None):
     )
 
 
-def acl_risks(wanted, found):
-    plan = plan_cluster(Declaration(services={"a": Service(acls=wanted)}), ClusterState(security=Security(acls=found)))
+def acl_risks(wanted, found, **security):
+    state = ClusterState(security=Security(acls=found, **security))
+    plan = plan_cluster(Declaration(services={"a": Service(acls=wanted)}), state)
     return [each.risk and each.risk.name for each in plan.steps]
 
 
@@ -44,6 +45,9 @@ def acl_risks(wanted, found):
         ("flush.messages", "1", "2"),
         ("unclean.leader.election.enable", "false", "TRUE"),
         ("remote.storage.enable", "true", "false"),
+        ("errors.deadletterqueue.group.enable", "true", "false"),
+        ("errors.deadletterqueue.copy.record.enable", "true", "false"),
+        ("share.delivery.count.limit", "5", "2"),
     ],
 )
 def test_only_the_change_towards_loss_needs_a_confirmation(place, key, safer, riskier):
@@ -79,6 +83,14 @@ def test_taking_a_permission_away_needs_a_confirmation():
     assert acl_risks(READING | denying, READING) == ["a/deny:topic:t"]
     assert acl_risks(denying, grant_entries("*", "read", "*")) == ["a/deny:topic:t"]
     assert acl_risks(denying, grant_entries("b", "read", "t")) == [None]
+
+
+def test_the_first_entry_of_a_resource_needs_a_confirmation_if_all_users_may_use_it_until_then():
+    denying = frozenset(replace(each, permission=Permission.DENY) for each in READING)
+    of_other = grant_entries("b", "write", "t")
+    assert acl_risks(READING, (), is_open_without_entries=True) == ["a/restrict:topic:t"]
+    assert acl_risks(denying, (), is_open_without_entries=True) == ["a/restrict:topic:t"]
+    assert acl_risks(READING, of_other, is_open_without_entries=True) == [None]
 
 
 def entries_of(text):
