@@ -40,7 +40,10 @@ def test_a_backup_of_chosen_topics_is_added_to_a_restored_store(tmp_path):
         run_command(new, "restore", store.as_uri())
         assert "--add" in refusal(new, "restore", saved)
         assert "because the cluster has them: _schemas" in run_command(new, "restore", saved, "--add")
-        assert (read(new, "tiered"), read(new, "users")) == (IN_STORE["tiered"], ON_DISK["users"])
+        assert (read(new, "tiered", "--uncommitted"), read(new, "users", "--uncommitted")) == (
+            IN_STORE["tiered"],
+            ON_DISK["users"],
+        )
         for topic, offset in (("tiered", "7"), ("users", "4")):
             assert run_command(new, "consume", topic, "--group", "billing", "-n", "1", "-f", "%o") == offset
         assert append(new, "trimmed", "9") == 9
@@ -62,7 +65,10 @@ def test_an_upgraded_cluster_copies_a_compacted_topic_and_is_restored_to_its_poi
         assert "has no restore point" in refusal(new, "restore", STORE.as_uri(), "--consistent")
         said = run_command(new, "restore", store.as_uri(), "--consistent")
         assert re.search(r"as at the restore point of .* UTC, which is \d+ \w+ old", said)
-        assert (read(new, "tiered"), read(new, "users")) == (IN_STORE["tiered"], ON_DISK["users"])
+        assert (read(new, "tiered", "--uncommitted"), read(new, "users", "--uncommitted")) == (
+            IN_STORE["tiered"],
+            ON_DISK["users"],
+        )
         assert run_command(new, "consume", "users", "--group", "billing", "-n", "1", "-f", "%o") == "4"
 
 
@@ -105,7 +111,7 @@ def test_a_second_restore_needs_only_the_listed_objects_of_the_first_cluster(tmp
     with new_cluster(tmp_path / "third", store) as cluster:
         said = run_command(cluster, "restore", store.as_uri(), f"--cluster={second.name}")
         assert f"stay in the directory {first.name} " in said
-        assert read(cluster, "tiered") == IN_STORE["tiered"]
+        assert read(cluster, "tiered", "--uncommitted") == IN_STORE["tiered"]
 
 
 def test_a_mirror_counts_the_evicted_records_and_keeps_the_topic_tiered(tmp_path):
@@ -115,4 +121,4 @@ def test_a_mirror_counts_the_evicted_records_and_keeps_the_topic_tiered(tmp_path
         assert re.search(r"tiered +1 +12 +[1-9]", run_command(new, *words, "--dry-run"))
         run_command(new, *words, "--switch")
         wait_for(lambda: next(store.glob("*/topics/*/0/segments/*/index"), None), "an upload", 60)
-        assert read(new, "tiered") == IN_STORE["tiered"]
+        assert read(new, "tiered", "--uncommitted") == IN_STORE["tiered"]
