@@ -215,7 +215,7 @@ def test_a_secured_cluster_wants_logins_and_the_rights_on_the_topic(tmp_path, bl
         assert code("/config", "PUT", admin, compatibility="NONE") is None
         assert code("/mode/orders-value", "PUT", mode=None) == 40301
 
-        # A lookup needs no permission.
+        # A lookup needs no permission. The file also takes id 3, for JavaScript's indexes.
         assert code("/subjects/other-key/versions", "POST", admin, **BOX.request(JAVA)) is None
         assert call(f"{url}/subjects/other-key", "POST", "ann:secret-of-ann", tls, **BOX.request(JAVA))["id"] == 2
 
@@ -226,7 +226,7 @@ def test_a_secured_cluster_wants_logins_and_the_rights_on_the_topic(tmp_path, bl
         )
         assert register_when_listening(listener, tls=tls)["error_code"] == 401
         assert register_when_listening(listener, tls=tls, login="ann:secret-of-ann")["error_code"] == 40301
-        assert register_when_listening(listener, tls=tls, login=admin) == {"id": 3}
+        assert register_when_listening(listener, tls=tls, login=admin) == {"id": 4}
     finally:
         blumfeld("down")
 

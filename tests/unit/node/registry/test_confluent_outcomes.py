@@ -25,10 +25,6 @@ DIFFERENCES = {
     # Earlier releases found a version whatever confluent:version the lookup named.
     **{("look up by confluent:version", mode): "422/42205, 422/42205, 200 v2 B" for mode in scenarios.MODES[1:]},
 }
-#: These lookups are refused, as no version has their indexes. Confluent's registry drops the first writer's.
-NEEDS_A_REGISTRATION = {
-    (f"Protobuf, map {place}", "python normalize", "java normalize") for place in ("first", "between")
-}
 
 
 def requests_to(registry):
@@ -61,9 +57,7 @@ def test_a_producer_that_works_there_works_here(name, first, topic):
             ours = scenarios.run_producer(requests_to(registry), subject, name, None, writer, action)
             # Only a registration can add an id for other indexes to a topic that Confluent's registry wrote.
             must_be_right = works(recorded) or (ours.startswith("200") and (topic == "own" or action == "registers"))
-            if topic == "own" and (name, str(first), str(writer)) in NEEDS_A_REGISTRATION and action != "registers":
-                assert ours == "404/40403" or not must_be_right
-            elif must_be_right and not works(ours):
+            if must_be_right and not works(ours):
                 failures.append(f"{writer} {action}: {ours}, but there {recorded}")
     assert not failures
 

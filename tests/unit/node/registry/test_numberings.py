@@ -12,6 +12,7 @@ from client.schemas.records.protobuf_codec import ProtobufCodec
 from client.schemas.records.wire import write_path
 from cluster.diagnostics.rate_limited_log import WARNINGS_MAX
 from cluster.host.clock import SystemClock
+from node.registry import registration
 from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.unit.node.registry.memory import MemoryRegistry
 from tests.unit.node.registry.protobuf_calls import BOX, GO_HEADERS, LOOK_UP, REGISTER, as_stored_by_0_11, misread, send
@@ -87,6 +88,100 @@ def test_the_writer_of_an_earlier_version_is_not_refused_for_its_indexes_and_the
     assert [each["id"] for each in call("GET /schemas")] == [1, newest, id, newest]
     assert send(call, SOURCE, box=kind((*BOX.members, "Added")))["id"] == newest
     assert call("GET /subjects/s/versions") == [1, 2, 3, 4]
+
+
+def look_up(call, writer, box=BOX, subject="s", **fields):
+    return call.request(f"POST /subjects/{subject}{writer.query}", box.request(writer) | fields, writer.headers)[1]
+
+
+@pytest.mark.parametrize(
+    ("first", "box"),
+    [*product((SOURCE, *SERIALIZERS), [BOX]), (PYTHON, BoxWithGroups(("Base", "tags", "Lid")))],
+    ids=str,
+)
+def test_javascripts_default_lookup_gets_a_listed_id_with_its_indexes_whoever_has_registered_the_file(call, first, box):
+    id = register(call, first, box)
+    found = look_up(call, JAVASCRIPT[first.normalize], box)
+    assert found.get("id") in [each["id"] for each in call("GET /schemas")], found
+    assert not box.misread(JAVASCRIPT[0], call(f"GET /schemas/ids/{found['id']}")["schema"])
+    assert (call("GET /subjects/s/versions/latest")["id"], call("GET /subjects?deleted=true")) == (id, ["s"])
+
+
+def test_javascript_finds_a_file_that_imports_the_version_with_pythons_indexes(call):
+    def importing(writer):
+        reference = {"name": "box.proto", "subject": "s", "version": look_up(call, writer)["version"]}
+        text = 'syntax = "proto3"; import "box.proto"; message Crate { t.Box box = 1; }'
+        return {"schemaType": "PROTOBUF", "schema": text, "references": [reference]}
+
+    register(call, PYTHON)
+    id = call("POST /subjects/crate/versions", **importing(PYTHON))["id"]
+    request = importing(JAVASCRIPT[0])
+    assert look_up(call, JAVASCRIPT[0], subject="crate", **request).get("id") == id
+    register(call, SOURCE, Box((*BOX.members, "Added")))
+    request["references"][0]["version"] = 3
+    assert look_up(call, JAVASCRIPT[0], subject="crate", **request)["error_code"] == 40403
+
+
+def test_the_version_for_javascript_is_added_once(call):
+    assert [register(call, writer) for writer in (PYTHON, JAVA, PYTHON)] == [1, 1, 1]
+    assert call("GET /subjects/s/versions") == [1, 2]
+
+
+@pytest.mark.parametrize("headers", [[], *([each] for each in GO_HEADERS)], ids=str)
+def test_a_text_that_is_registered_after_python_becomes_the_latest_version_and_suits_protoc(call, headers):
+    register(call, PYTHON)
+    id = call.request("POST /subjects/s/versions", BOX.request(SOURCE), headers)[1]["id"]
+    assert call("GET /subjects/s/versions/latest")["id"] == look_up(call, JAVASCRIPT[0])["id"] == id
+    assert "map_entry" not in call(f"GET /schemas/ids/{id}")["schema"]
+
+
+@pytest.mark.parametrize("level", ["BACKWARD", "FULL_TRANSITIVE"])
+def test_a_file_evolves_with_both_numberings_and_a_refused_one_stores_neither(call, level):
+    call("PUT /config/s", compatibility=level)
+    boxes = [Box((*BOX.members, *added)) for added in ([], ["notes"])]
+    assert [register(call, PYTHON, box) for box in boxes] == [1, 3]
+    assert send(call, PYTHON, box=Box(("tags", "Lid"))) == 409
+    assert [each["id"] for each in call("GET /schemas")] == [2, 1, 4, 3]
+    assert [look_up(call, JAVASCRIPT[0], box)["id"] for box in boxes] == [2, 4]
+
+
+def test_a_deleted_version_for_javascript_returns_only_with_the_file(call):
+    register(call, PYTHON)
+    call("DELETE /subjects/s/versions/1")
+    assert (register(call, PYTHON), call("GET /subjects/s/versions")) == (1, [2])
+    call("DELETE /subjects/s")
+    assert (register(call, PYTHON), [each["id"] for each in call("GET /schemas")]) == (1, [2, 1])
+
+
+@pytest.mark.parametrize("way", ["import", "register"])
+def test_a_copy_of_all_versions_has_the_same_versions(call, way):
+    register(call, PYTHON)
+    copy, versions = MemoryRegistry(), call("GET /schemas")
+    copy("PUT /mode", mode="IMPORT" if way == "import" else "READWRITE")
+    for each in 2 * versions:
+        place = {"id": each["id"], "version": each["version"]} if way == "import" else {}
+        copy("POST /subjects/s/versions", schemaType="PROTOBUF", schema=each["schema"], **place)
+    assert [each["schema"] for each in copy("GET /schemas")] == [each["schema"] for each in versions]
+
+
+@pytest.mark.parametrize(
+    ("box", "mode", "fields"),
+    [(UsedBox(), "READWRITE", {}), (BOX, "READWRITE", {"version": 1}), (BOX, "IMPORT", {"id": 1})],
+    ids=["types of fields", "a given version", "an import"],
+)
+def test_no_version_is_added_for_javascript(call, box, mode, fields):
+    call("PUT /mode", mode=mode)
+    assert (send(call, PYTHON, box=box, **fields)["id"], call("GET /subjects/s/versions")) == (1, [1])
+
+
+def test_a_file_that_fits_into_a_batch_only_once_is_not_refused(call, monkeypatch):
+    monkeypatch.setattr(registration, "_BATCH_BYTES_MAX", 500)
+    assert (register(call, PYTHON), call("GET /subjects/s/versions")) == (1, [1])
+
+
+def test_a_go_writer_keeps_the_id_of_the_text_that_was_registered_first(call):
+    ids = [register(call, writer) for writer in (SOURCE, PYTHON)]
+    assert {call.request("POST /subjects/s", BOX.request(SOURCE), [each])[1]["id"] for each in GO_HEADERS} == {ids[0]}
 
 
 def test_a_lookup_with_other_indexes_is_refused_if_a_nested_message_is_probably_the_type_of_records(call):
@@ -193,7 +288,8 @@ def test_a_forwarded_record_keeps_its_type(call, first, writer, subject, query, 
 @known_fault
 def test_a_record_that_an_unknown_client_normalizes_and_forwards_keeps_its_type(call):
     send(call, PYTHON)
-    read = call(f"GET /schemas/ids/{send(call, PYTHON, LOOK_UP)['id']}")["schema"]
+    # By id, the text has placeholders, which keep its indexes.
+    read = call("GET /subjects/s/versions/latest")["schema"]
     id = call("POST /subjects/out/versions?normalize=true", schemaType="PROTOBUF", schema=read)["id"]
     assert not BOX.misread(PYTHON, call(f"GET /schemas/ids/{id}")["schema"]), KNOWN_FAULT
 
