@@ -7,7 +7,7 @@ import grpc
 import grpc.aio
 
 from cluster.ids import Endpoint
-from cluster.net.grpc_net import CHANNEL_OPTIONS, PEER_KEY, GrpcNet, GrpcStream
+from cluster.net.grpc_net import ACCEPTED_KEY, CHANNEL_OPTIONS, PEER_KEY, GrpcNet, GrpcStream
 from cluster.seams import StreamBroken
 from cluster.tasks.await_shared import await_shared
 
@@ -107,11 +107,7 @@ class _Handlers(grpc.GenericRpcHandler):
     def _bidirectional(self, handler):
         async def run(_requests, context):
             stream = GrpcStream(context.read, context.write, self._enter().cancel)
-            try:
-                await stream.send(b"")
-            except StreamBroken:
-                # After a return or another error, gRPC would try to respond and log a traceback.
-                raise asyncio.CancelledError from None
+            await context.send_initial_metadata(((ACCEPTED_KEY, "true"),))
             # Use a separate task: gRPC cancels this one on disconnect, but the handler must get StreamBroken instead.
             inner = asyncio.ensure_future(handler(_caller_name(context), stream))
             try:

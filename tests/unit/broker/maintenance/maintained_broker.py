@@ -88,6 +88,7 @@ class House:
         self.logs = open_log_dir(self.disk, cluster_id="c", node_id=1, new_directory_id=Uuid(b"d" * 16))
         self.errors: list[OSError] = []
         self.ends: list[str] = []
+        self.group_commit = GroupCommit(flusher, clock, self.errors.append)
         self.replicas = unprotected.replica_manager(
             metadata=AppliedMetadata(1),
             logs=self.logs,
@@ -103,7 +104,7 @@ class House:
                 endpoint_of=lambda broker_id: None,
                 on_storage_error=self.errors.append,
             ),
-            group_commit=GroupCommit(flusher, clock, self.errors.append),
+            group_commit=self.group_commit,
             storage=StorageHealth(clock, fail_stop=self.ends.append, exit_disk_full=lambda reason: None),
         )
         self.replicas.storage.on_full.append(self.errors.append)

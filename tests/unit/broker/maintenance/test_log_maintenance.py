@@ -49,12 +49,14 @@ def test_a_dirty_log_is_compacted_and_the_progress_is_checkpointed(tmp_path: Pat
 def test_only_logs_that_are_loaded_whole_are_compacted_before_a_segment_is_full(tmp_path, topic):
     async def scene():
         house = House(tmp_path, BrokerProperties.of(SETTINGS | {"log.segment.bytes": str(2**30)}), topic)
-        task, sizes = asyncio.ensure_future(house.keeper.compactor.run()), []
+        # `_schemas` is always flushed, so its records are committed only after a sync.
+        tasks, sizes = [asyncio.ensure_future(each.run()) for each in (house.keeper.compactor, house.group_commit)], []
         for number in range(50):
-            house.partition.leading().append(keyed((b"key", b"%d" % number * 50_000)), 1, NOW)
+            house.replicas.append(house.partition, keyed((b"key", b"%d" % number * 50_000)), 1, NOW)
             await asyncio.sleep(1)
             sizes.append(house.partition.log.size_bytes)
-        task.cancel()
+        for task in tasks:
+            task.cancel()
         assert (max(sizes) < 1.2 * LOADING_BYTES_MIN) == (topic != "t")
         assert max(sizes) > 0.8 * LOADING_BYTES_MIN
         assert (house.state, house.errors) == ({b"key": b"49" * 50_000}, [])

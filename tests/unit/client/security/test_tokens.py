@@ -192,8 +192,10 @@ def test_a_token_file_is_reread_each_time(tmp_path: Path) -> None:
     for token in ("one", "two"):
         file.write_text(f"{token}\n")
         assert token.encode() in asyncio.run(credentials.begin()).first  # type: ignore[arg-type]
+    file.write_text("three\r\n", "utf-8-sig")
+    assert asyncio.run(TokenFile(file).token()) == "three"
     file.write_bytes(b"\xff")
-    with pytest.raises(AuthenticationError, match="it is not UTF-8 text"):
+    with pytest.raises(AuthenticationError, match="it is not UTF-8 -> save"):
         asyncio.run(TokenFile(file).token())
 
 
