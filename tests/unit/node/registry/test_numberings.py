@@ -96,7 +96,10 @@ def look_up(call, writer, box=BOX, subject="s", **fields):
 
 @pytest.mark.parametrize(
     ("first", "box"),
-    [*product((SOURCE, *SERIALIZERS), [BOX]), (PYTHON, BoxWithGroups(("Base", "tags", "Lid")))],
+    [
+        *product((SOURCE, *SERIALIZERS), [BOX]),
+        *product((SOURCE, PYTHON), map(BoxWithGroups, permutations(("Base", "tags", "Lid")))),
+    ],
     ids=str,
 )
 def test_javascripts_default_lookup_gets_a_listed_id_with_its_indexes_whoever_has_registered_the_file(call, first, box):
@@ -105,6 +108,8 @@ def test_javascripts_default_lookup_gets_a_listed_id_with_its_indexes_whoever_ha
     assert found.get("id") in [each["id"] for each in call("GET /schemas")], found
     assert not box.misread(JAVASCRIPT[0], call(f"GET /schemas/ids/{found['id']}")["schema"])
     assert (call("GET /subjects/s/versions/latest")["id"], call("GET /subjects?deleted=true")) == (id, ["s"])
+    log = list(call.store.log)
+    assert (register(call, first, box), look_up(call, first, box)["id"], call.store.log) == (id, id, log)
 
 
 def test_javascript_finds_a_file_that_imports_the_version_with_pythons_indexes(call):
@@ -153,9 +158,14 @@ def test_a_deleted_version_for_javascript_returns_only_with_the_file(call):
     assert (register(call, PYTHON), [each["id"] for each in call("GET /schemas")]) == (1, [2, 1])
 
 
+@pytest.mark.parametrize(
+    ("first", "box"),
+    [(PYTHON, BOX), *product([SOURCE], map(BoxWithGroups, permutations(("Base", "tags", "Lid"))))],
+    ids=str,
+)
 @pytest.mark.parametrize("way", ["import", "register"])
-def test_a_copy_of_all_versions_has_the_same_versions(call, way):
-    register(call, PYTHON)
+def test_a_copy_of_all_versions_has_the_same_versions(call, way, first, box):
+    register(call, first, box)
     copy, versions = MemoryRegistry(), call("GET /schemas")
     copy("PUT /mode", mode="IMPORT" if way == "import" else "READWRITE")
     for each in 2 * versions:
