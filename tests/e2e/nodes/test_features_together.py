@@ -144,7 +144,6 @@ class Lab:
 
 
 def read_once(consumer, values):
-    """Only the share group sees aborted records."""
     seen, deadline = [], time.monotonic() + 90
     with consumer:
         consumer.subscribe("orders")
@@ -153,7 +152,8 @@ def read_once(consumer, values):
                 seen.append(record.value)
                 if isinstance(consumer, ShareConsumer):
                     record.accept()
-    assert sorted(each for each in seen if each != b"aborted") == values
+        consumer.commit()
+    assert sorted(seen) == values
 
 
 async def streams_heartbeat(config, epoch):

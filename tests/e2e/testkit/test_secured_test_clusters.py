@@ -46,8 +46,9 @@ def send_with_confluent_kafka(user, topic):
     producer, errors = confluent_kafka.Producer(user.settings), []
     producer.produce(topic, b"tea", on_delivery=lambda error, _: errors.append(error))
     producer.flush(60)
-    if errors != [None]:
-        raise confluent_kafka.KafkaException(*errors)
+    [error] = errors
+    if error is not None:
+        raise confluent_kafka.KafkaException(error)
 
 
 def send_with_kafka_python(user, topic):
