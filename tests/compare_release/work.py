@@ -133,6 +133,8 @@ _SCHEMAS_AND_SECURITY = """
     blumfeld quota set producer_byte_rate=1M --user alice
     blumfeld quota list --format json
     blumfeld user delete alice
+    blumfeld export declared.yaml --format json
+    blumfeld apply declared.yaml --format json
 """
 
 _ADMIN = """

@@ -38,7 +38,7 @@ class VirtualStage:
 
     has_state = True
     cluster = SimpleNamespace(local=SimpleNamespace(nodes=[]))
-    target = SimpleNamespace(config=lambda: None)
+    target = SimpleNamespace(config=dict)
 
     def __init__(self, plan, events, new_program):
         self.plan, self.events, self.new_program = plan, events, new_program
@@ -207,6 +207,7 @@ def verdict_of(parts, events=None, program=Program, **options):
     with asyncio.Runner(loop_factory=VirtualLoop) as runner, ExitStack() as patches:
         for module in (outcome, run, scenarios, trial):
             patches.enter_context(patch.object(module, "time", SimpleNamespace(monotonic=runner.get_loop().time)))
-        patches.enter_context(patch.multiple(trial, Producer=nullcontext, send=stage.feed, POLL_S=_POLL_S))
+        patches.enter_context(patch.multiple(trial, Producer=dict, closing_soon=nullcontext))
+        patches.enter_context(patch.multiple(trial, send=stage.feed, POLL_S=_POLL_S))
         results = runner.run(run.run_series(stage, str, printed.append))
     return exit_code(results), "".join(printed)
