@@ -357,7 +357,7 @@ class _Fetch:
             return
         found = self._api.read(partition, part.next_offset, max(capacity, 0), limit, first)
         if found is not None and found.data:
-            if self._read_committed:
+            if self._read_committed and partition.log.may_have_aborted_from(part.next_offset):
                 part.aborted += tuple(self._api.aborted(partition, part.next_offset, found.next_offset))
             size = len(found.data)
             part.buffers.append(found.data)
@@ -482,7 +482,7 @@ class _Fetch:
 
     def _data(self, part: _PartitionFetch) -> PartitionData:
         if self._read_committed and not part.is_done:
-            part.data.aborted_transactions = _in_order(part.aborted) if part.buffers else ()
+            part.data.aborted_transactions = _in_order(part.aborted) if part.aborted else ()
         if part.partition is not None:
             traffic = part.partition.traffic
             traffic.fetch_requests += 1

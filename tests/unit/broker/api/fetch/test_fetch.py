@@ -396,7 +396,7 @@ async def test_read_committed_waits_for_the_end_of_a_transaction(tmp_path: Path)
     commit(partition)
     await turn()
     (data,) = partitions_of(waiting.response)
-    assert (offsets(data), data.last_stable_offset, data.aborted_transactions) == ([3, 4, 5, 6], 7, [])
+    assert (offsets(data), data.last_stable_offset, data.aborted_transactions) == ([3, 4, 5, 6], 7, ())
 
 
 # Failing disks.
