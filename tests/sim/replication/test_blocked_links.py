@@ -113,7 +113,8 @@ def leaders(site):
 @pytest.mark.parametrize("replicas", [[1, 2, 3], [2, 3, 1], [3, 1]], ids=str)
 def test_a_leader_whose_records_reach_no_follower_is_replaced_and_does_not_return_soon(replicas, lag_ms):
     async def story(site):
-        await site.admin.create_topic(NewTopic(name=KEY.topic, assignments=[replicas]))
+        configs = {"min.insync.replicas": "2"}
+        await site.admin.create_topic(NewTopic(name=KEY.topic, assignments=[replicas], configs=configs))
         site.world.network.size_limits[f"node-{replicas[0]}"] = 4000
         await write_large(site)
         for _ in range(35):

@@ -214,7 +214,7 @@ def salvage_records(seed, root, monkeypatch, capsys):
     survivors = random.sample(NODES, random.randint(1, 3))
     history.export(root, survivors)
     expected = history.surviving(root)
-    if is_damaged := random.random() < 0.3:
+    if is_damaged := random.random() < 0.5:
         damage(random, root / str(survivors[0]))
         # Only a clean stop records where a log ends, so that every later loss can be named.
         expected = expected if history.end == "stop" else history.surviving(root)

@@ -5,6 +5,7 @@ import itertools
 
 import pytest
 
+from broker.server import REDIRECT_MS
 from broker.tiering import cache
 from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceType
 from client.consumer.consumer import Consumer
@@ -322,7 +323,7 @@ async def test_a_hung_store_delays_only_its_readers(lab):
     assert log_dir.tiered[0].pending_bytes >= log_dir.tiered[0].due_bytes > 4000
     began_ms, machine = lab.clock.now_ms(), lab.world.machines[lab.state().leader]
     await lab.world.stop_role(machine, "broker")
-    assert lab.clock.now_ms() - began_ms < 1000
+    assert lab.clock.now_ms() - began_ms < REDIRECT_MS + 500
     lab.store.weather = StoreWeather()
     await lab.until(lambda: len(lab.state().isr) == 3)
     await lab.evicted()
