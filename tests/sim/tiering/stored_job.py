@@ -12,6 +12,7 @@ from contextlib import suppress
 
 from client.admin.admin import NewTopic
 from client.group.membership import Identity
+from client.producer.closing import close_quietly
 from client.producer.producer import Producer
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
@@ -58,7 +59,7 @@ async def run_job(connect, rng, pause_s=0.6):
 
 
 async def _close(admin, *producers):
-    await asyncio.gather(admin.close(), *(each.close(timeout_ms=0) for each in producers))
+    await asyncio.gather(admin.close(), *(close_quietly(each, timeout_ms=0) for each in producers))
 
 
 async def _work(admin, source, producer, rng, pause_s):

@@ -13,6 +13,7 @@ from client.admin.admin import NewTopic
 from client.consumer.consumer import Consumer
 from client.group.membership import Identity
 from client.offsets import LATEST, READ_COMMITTED, OffsetAndMetadata
+from client.producer.closing import close_quietly
 from client.producer.producer import Producer
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
@@ -211,4 +212,4 @@ class Backups(StoryCluster):
                     else:
                         await producer.commit()
                         self._acknowledged[name] = end
-            await producer.close(timeout_ms=0)
+            await close_quietly(producer, timeout_ms=0)

@@ -15,6 +15,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from client.group.coordinator import Identity
+from client.producer.closing import close_quietly
 from client.producer.producer import Producer
 from cluster.errors import KafkaError
 from cluster.ids import TopicIdPartition, TopicPartition
@@ -93,7 +94,7 @@ class Mirroring:
             with suppress(KafkaError):
                 while self._last_offset is None:
                     await self._transact(source, producer)
-            await asyncio.gather(source.close(timeout_ms=0), producer.close(timeout_ms=0))
+            await asyncio.gather(close_quietly(source, timeout_ms=0), close_quietly(producer, timeout_ms=0))
 
     async def _transact(self, source, producer):
         offset = (await (await source.send(_TOPIC, b"input", partition=_INPUT.partition))).offset + 1
