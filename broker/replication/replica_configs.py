@@ -10,8 +10,9 @@ from broker.replication.group_commit import GroupCommit
 from broker.replication.partition import Partition
 from broker.replication.storage_health import StorageHealth
 from broker.replication.sync_states import SyncStates
-from broker.replication.topic_configs import STATE_TOPICS, TopicConfigs
+from broker.replication.topic_configs import TopicConfigs
 from cluster.metadata.delta import MetadataDelta
+from cluster.metadata.topic_names import SYSTEM_TOPICS
 from cluster.seams import Clock
 
 
@@ -52,7 +53,7 @@ class ReplicaConfigs:
         changed = set(delta.topic_configs)
         if (internal_defaults := self._configs.internal_defaults(image)) != self._internal_defaults:
             self._internal_defaults = internal_defaults
-            changed |= STATE_TOPICS
+            changed |= SYSTEM_TOPICS
         previous, self._shared_config_inputs = self._shared_config_inputs, self._configs.shared_inputs(image)
         affects_all = previous is not None and previous is not self._shared_config_inputs
         if not (changed or affects_all):

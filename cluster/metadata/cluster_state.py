@@ -10,7 +10,7 @@ from typing import Final
 from cluster.metadata.store_history import HISTORY_PREFIX
 
 _PREFIX: Final = "blumfeld.state."
-#: Who has set the cluster's min.insync.replicas last; see `controller/replica_defaults.py`.
+#: The origin of the cluster's min.insync.replicas, `default` or `client`; see `controller/replica_defaults.py`.
 MIN_ISR_SOURCE: Final = f"{_PREFIX}min.insync.replicas.source"
 #: The min.insync.replicas that the controller gives a topic with two replicas. Every release and client reads it as 1.
 #: The spelling tells it from a value of the user, which the controller must not remove when the topic grows.

@@ -20,6 +20,8 @@ SCHEMAS: Final = "_schemas"
 MIRROR_LEDGER: Final = "__blumfeld_mirror"
 #: The topic in which `blumfeld replay` records what it has sent.
 REPLAY_LEDGER: Final = "_blumfeld_replays"
+#: The cluster, the registry and the tools create these topics themselves. Their records describe other topics.
+SYSTEM_TOPICS: Final = INTERNAL_TOPICS | {SCHEMAS, MIRROR_LEDGER, REPLAY_LEDGER}
 #: The name of the metadata log in Kafka, which tools refer to. It is reserved: Blumfeld has no such topic.
 CLUSTER_METADATA: Final = "__cluster_metadata"
 

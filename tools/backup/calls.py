@@ -29,7 +29,7 @@ from cluster.wire.messages.backup import (
     RestoreRemoteLogRequest,
     RestoreRemoteLogResponse,
 )
-from cluster.wire.messages.configs import DescribeConfigsRequest, DescribeConfigsResource, ListConfigResourcesRequest
+from cluster.wire.messages.configs import DescribeConfigsRequest, DescribeConfigsResource
 from cluster.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData
 from cluster.wire.messages.log_dirs import DescribeLogDirsRequest
 from cluster.wire.messages.offsets import OffsetFetchRequest, OffsetFetchRequestGroup
@@ -38,6 +38,7 @@ from cluster.wire.messages.share_groups import DescribeShareGroupOffsetsRequest,
 from cluster.wire.schema import Request
 from tools.backup.folder import CHUNK_BYTES
 from tools.backup.manifest import BackupError, GroupOffsets
+from tools.configured_groups import configured_groups
 
 WrittenT = TypeVar("WrittenT", RestoreBatchesResponse, RestoreRemoteLogResponse)
 
@@ -183,15 +184,10 @@ class BackupAdmin(Admin):
         deadline = self._cluster.deadline()
 
         async def attempt() -> dict[str, dict[str, str] | None]:
-            listed = await self._call(None, ListConfigResourcesRequest(resource_types=[ResourceType.GROUP]), deadline)
-            if listed.error_code:
-                raise failure(listed.error_code, "the configs of groups")
             resources = [
-                DescribeConfigsResource(
-                    resource_type=ResourceType.GROUP, resource_name=each.resource_name, configuration_keys=None
-                )
-                for each in listed.config_resources
-                if each.resource_type == ResourceType.GROUP and is_selected(each.resource_name)
+                DescribeConfigsResource(resource_type=ResourceType.GROUP, resource_name=name, configuration_keys=None)
+                for name in await configured_groups(self, deadline)
+                if is_selected(name)
             ]
             configs: dict[str, dict[str, str] | None] = {}
             for result in (await self._call(None, DescribeConfigsRequest(resources=resources), deadline)).results:

@@ -9,11 +9,11 @@ from client.schemas.format import LEVELS, TEXT_BYTES_MAX, TYPE_BY_SUFFIX
 from cluster.config.text import decode_text
 from cluster.config.values import ConfigError
 from cluster.errors import KafkaError
-from cluster.metadata.topic_names import check_topic_name
+from cluster.metadata.topic_names import SYSTEM_TOPICS, check_topic_name
 from cluster.security.acls import CLUSTER_NAME, WILDCARD, Acl, AclResourceType, PatternType
 from cluster.security.scram import ScramMechanism
 from tools.declared.model import SECTIONS, Declaration, Password, Reference, SchemaFile, Service, Subject, Topic
-from tools.declared.state import STATE_KEYS, UNMANAGED_TOPICS
+from tools.declared.state import STATE_KEYS
 from tools.declared.yaml_nodes import Value, read_yaml
 from tools.grants import GRANTS
 from tools.names import check_name, check_user_name
@@ -59,7 +59,7 @@ def _topic(key: Value, value: Value) -> Topic:
         check_topic_name(value.name)
     except KafkaError as error:
         raise key.error(error.message) from None
-    if value.name in UNMANAGED_TOPICS:
+    if value.name in SYSTEM_TOPICS:
         raise key.error(f"{value.name} is an internal topic, which its owner creates -> remove it from the file")
     fields = value.fields("partitions", "replicas", "configs")
     partitions, replicas = (fields[each].count() if each in fields else None for each in ("partitions", "replicas"))

@@ -5,23 +5,20 @@ from dataclasses import dataclass, field
 from typing import Final, TypeVar
 
 from client.admin.admin import ConfigEntry, ConfigResource, ConfigSource, ResourceType
-from client.errors import failure
 from client.network.metadata import TopicMetadata
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.mirroring import MIRROR_KEY_PREFIX
 from cluster.metadata.remote_log import COPIES_MARK, UNFINISHED_RESTORE
-from cluster.metadata.topic_names import INTERNAL_TOPICS, MIRROR_LEDGER, REPLAY_LEDGER, SCHEMAS
+from cluster.metadata.topic_names import SYSTEM_TOPICS
 from cluster.security.acls import Acl
 from cluster.security.scram import ScramMechanism
-from cluster.wire.messages.configs import ListConfigResourcesRequest
+from tools.configured_groups import configured_groups
 from tools.declared.model import Declaration
 from tools.reports.removals import RemovalAdmin
 from tools.security.users import list_users
 
 T = TypeVar("T")
 
-#: The cluster, the registry and the tools create these topics themselves.
-UNMANAGED_TOPICS: Final = INTERNAL_TOPICS | {SCHEMAS, MIRROR_LEDGER, REPLAY_LEDGER}
 #: Tools keep their state in the configs whose keys begin with these texts.
 STATE_KEYS: Final = (
     *(MIRROR_KEY_PREFIX, COPIES_MARK, UNFINISHED_RESTORE),
@@ -59,7 +56,7 @@ class ClusterState:
     """A section that the declaration lacks is not read, so that the user needs no permission for it."""
 
     topics: Mapping[str, TopicMetadata] = field(default_factory=dict)
-    #: Of the declared topics that exist.
+    #: The configs of the declared topics that exist.
     topic_configs: Mapping[str, Configs] = field(default_factory=dict)
     security: Security = Security()
     queue_configs: Mapping[str, Configs] = field(default_factory=dict)
@@ -81,7 +78,7 @@ class StateReader(RemovalAdmin):
         )
 
     async def read_topics(self) -> dict[str, TopicMetadata]:
-        return {each.name: each for each in await self.list_topics() if each.name not in UNMANAGED_TOPICS}
+        return {each.name: each for each in await self.list_topics() if each.name not in SYSTEM_TOPICS}
 
     async def read_configs(self, kind: ResourceType, names: Collection[str]) -> dict[str, Configs]:
         described = await self.describe_configs([ConfigResource(kind, name) for name in sorted(names)])
@@ -117,18 +114,9 @@ class StateReader(RemovalAdmin):
 
     async def list_configured_groups(self) -> list[str] | None:
         """Return None for Apache Kafka before 4.1, which cannot list them."""
-
-        async def attempt() -> list[str]:
-            request = ListConfigResourcesRequest(resource_types=[ResourceType.GROUP])
-            response = await self._call(None, request, deadline)
-            if response.error_code != ErrorCode.NONE:
-                raise failure(response.error_code, "the configs of groups")
-            return [
-                each.resource_name for each in response.config_resources if each.resource_type == ResourceType.GROUP
-            ]
-
         deadline = self._cluster.deadline()
-        return await _unless(ErrorCode.UNSUPPORTED_VERSION, self._cluster.retrying(attempt, deadline))
+        listing = self._cluster.retrying(lambda: configured_groups(self, deadline), deadline)
+        return await _unless(ErrorCode.UNSUPPORTED_VERSION, listing)
 
 
 def _configs_of(entries: Sequence[ConfigEntry] | KafkaError) -> Configs:
