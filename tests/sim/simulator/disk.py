@@ -656,7 +656,7 @@ class SimDisk:
         self.check_alive()
         return SimJob(self, work, deque())
 
-    def start_in_order(self, work: Callable[[], None]) -> SimJob:
+    def start_in_order(self, work: Callable[[], Any]) -> SimJob:
         self.check_alive()
         return SimJob(self, work, self._ordered_jobs)
 
