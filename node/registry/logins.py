@@ -39,8 +39,9 @@ class Logins:
         Write on the registry's own topic allows everything, and only that right applies to contexts.
         """
         topic = guarding_topic(scope) if scope and subjects.split(scope)[1] else None
-        key = (hmac.digest(self._key, header.encode(), "sha256"), topic, operation)
-        if self._granted.get(key, 0) > self._cluster.clock.now_ms():
+        login = hmac.digest(self._key, header.encode(), "sha256")
+        key, for_everything = (login, topic, operation), (login, self._own_topic, AclOperation.WRITE)
+        if max(self._granted.get(each, 0) for each in (key, for_everything)) > self._cluster.clock.now_ms():
             return
         if (credentials := read_basic(header)) is None:
             raise RegistryError(Code.UNAUTHORIZED, NO_LOGIN)
@@ -51,7 +52,7 @@ class Logins:
             lambda: self._authorized_operations(user, password, list(rights)),
             key,
             user,
-            is_known=(key[0], None, None) in self._granted,
+            is_known=(login, None, None) in self._granted,
             timeout_s=_LOGIN_TIMEOUT_S,
         )
         if operation is not None and not any(allowed.get(name, 0) >> right & 1 for name, right in rights.items()):
@@ -59,7 +60,9 @@ class Logins:
             raise RegistryError(Code.FORBIDDEN, f"User {user[:100]} is denied this operation, which needs {needed}")
         if len(self._granted) >= _REMEMBERED_MAX:
             self._granted.clear()
-        self._granted[key] = self._cluster.clock.now_ms() + REMEMBERED_MS
+        may_do_everything = allowed.get(self._own_topic, 0) >> AclOperation.WRITE & 1
+        for each in (key, for_everything) if may_do_everything else (key,):
+            self._granted[each] = self._cluster.clock.now_ms() + REMEMBERED_MS
 
     async def _authorized_operations(self, user: str, password: str, topics: list[str]) -> dict[str, int]:
         request = MetadataRequest(
