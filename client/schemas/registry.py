@@ -3,7 +3,9 @@
 import base64
 import json
 import ssl
-from collections.abc import Sequence
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from typing import Any, Final, NamedTuple
 from urllib.parse import SplitResult, quote, unquote, urlencode, urlsplit
@@ -90,6 +92,8 @@ class SchemaRegistry:
             self._headers["Authorization"] = f"Basic {base64.b64encode(f'{username}:{password}'.encode()).decode()}"
         self._tls = tls
         self._timeout_s = timeout_ms / 1000
+        #: The open connections to each instance that no request is using, or None if connections are not reused.
+        self._idle: defaultdict[SplitResult, list[HTTPConnection]] | None = None
 
     def subjects(self) -> list[str]:
         """Return the names of all subjects, sorted."""
@@ -193,6 +197,17 @@ class SchemaRegistry:
                 chain.append((reference.name, imported, iter(imported.references), owner))
         return texts
 
+    @contextmanager
+    def reusing_connections(self) -> Iterator[None]:
+        """Keep connections open during the block. A request is repeated if its connection has been closed meanwhile."""
+        idle = self._idle = defaultdict(list)
+        try:
+            yield
+        finally:
+            self._idle = None
+            for connection in (each for connections in idle.values() for each in connections):
+                connection.close()
+
     def _call(
         self, method: str, path: str, expected: type, content: SchemaText | dict[str, str] | None = None, **query: str
     ) -> Any:
@@ -212,24 +227,38 @@ class SchemaRegistry:
     def _request(self, instance: SplitResult, method: str, path: str, body: bytes | None, expected: type) -> Any:
         host = instance.netloc.rpartition("@")[2]
         address = f"{instance.scheme}://{host}{instance.path}"
-        if instance.scheme == "https":
-            self._tls = self._tls or https_context()
-            connection: HTTPConnection = HTTPSConnection(host, timeout=self._timeout_s, context=self._tls)
-        else:
-            connection = HTTPConnection(host, timeout=self._timeout_s)
+        idle = None if self._idle is None else self._idle[instance]
+
+        def exchange(connection: HTTPConnection) -> tuple[int, bytes]:
+            is_kept = False
+            try:
+                connection.request(method, instance.path.rstrip("/") + path, body, self._headers)
+                with connection.getresponse() as response:
+                    data = response.read(_RESPONSE_BYTES_MAX)
+                    if idle is not None and (is_kept := response.isclosed()):
+                        idle.append(connection)
+                    return response.status, data
+            finally:
+                if not is_kept:
+                    connection.close()
+
         try:
-            connection.request(method, instance.path.rstrip("/") + path, body, self._headers)
-            with connection.getresponse() as response:
-                status, data = response.status, response.read(_RESPONSE_BYTES_MAX)
+            # There may be no idle connection, or the registry may have closed it.
+            with suppress(IndexError, ConnectionError, ssl.SSLEOFError):
+                return _content(address, *exchange((idle or []).pop()), expected)
+            return _content(address, *exchange(self._connection(instance.scheme, host)), expected)
         except ssl.SSLCertVerificationError as error:
             cause = f"the certificate of the schema registry {address} was rejected: {error.verify_message}"
             raise SchemaRegistryError(f"{cause} -> name the authority that issued the certificate") from None
         except (OSError, HTTPException, UnicodeError) as error:
             cause = f"the schema registry {address} does not respond: {getattr(error, 'strerror', None) or error}"
             raise SchemaRegistryError(f"{cause} -> check the address, and that the registry is running") from None
-        finally:
-            connection.close()
-        return _content(address, status, data, expected)
+
+    def _connection(self, scheme: str, host: str) -> HTTPConnection:
+        if scheme == "http":
+            return HTTPConnection(host, timeout=self._timeout_s)
+        self._tls = self._tls or https_context()
+        return HTTPSConnection(host, timeout=self._timeout_s, context=self._tls)
 
 
 def context_of(subject: str) -> str:

@@ -78,11 +78,8 @@ class Applier(StateReader):
             async for error in self._send_steps(in_cluster, validate_only=False):
                 raise error
             await self._change_access(in_cluster, passwords)
-        for number, step in enumerate(in_registry, 1):
-            assert self._subjects is not None, "the plan has subjects"
-            assert isinstance(step.action, SetCompatibility | RegisterSchema), "the step is of a subject"
-            progress(f"changing the registry: step {number} of {len(in_registry)}")
-            await asyncio.to_thread(self._subjects.take, step.action)
+        if in_registry:
+            await self._change_registry(in_registry, progress)
         if in_cluster:
             progress("waiting for all brokers")
             await self._wait_for_brokers()
@@ -123,6 +120,15 @@ class Applier(StateReader):
             for acls in _pages([each for each in removed if each.permission is permission]):
                 _check(await self.delete_acls([AclFilter(**asdict(each)) for each in acls]))
 
+    async def _change_registry(self, steps: Sequence[Step], progress: Progress) -> None:
+        """Take one step at a time, so that the same file always gives the same schema ids."""
+        assert self._subjects is not None, "the plan has subjects"
+        with self._subjects.registry.reusing_connections():
+            for number, step in enumerate(steps, 1):
+                assert isinstance(step.action, SetCompatibility | RegisterSchema), "the step is of a subject"
+                progress(f"changing the registry: step {number} of {len(steps)}")
+                await asyncio.to_thread(self._subjects.take, step.action)
+
     async def _with_removed_records(self, step: Step) -> Step:
         action, risk = step.action, step.risk
         if risk is None or not isinstance(action, SetConfig) or action.resource.type is not ResourceType.TOPIC:
@@ -134,7 +140,7 @@ class Applier(StateReader):
         async def obstacle() -> str | None:
             for broker in (await self.describe_cluster()).brokers:
                 self._cluster.preferred_broker, self._cluster.falls_back = broker.endpoint, True
-                left = plan_cluster(self._declared, await self.read_state(self._declared))
+                left = plan_cluster(self._declared, await self.read_state(self._declared, only_declared_keys=True))
                 for each in (*left.refusals, *left.steps):
                     return f"broker {broker.node_id} still differs from the file: {each}"
             return None

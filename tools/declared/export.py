@@ -75,7 +75,9 @@ async def read_export(
         names = _declarable("queue", [name for name, each in configs.items() if each.own], export)
         export.sections["queues"] = {name: _config_fields(configs[name]) for name in names}
     if registry is not None:
-        export.sections["subjects"] = await asyncio.to_thread(_subjects, registry, schema_directory(path).name, export)
+        with registry.reusing_connections():
+            directory = schema_directory(path).name
+            export.sections["subjects"] = await asyncio.to_thread(_subjects, registry, directory, export)
     return export
 
 

@@ -67,11 +67,13 @@ class ClusterState:
 class StateReader(RemovalAdmin):
     """The methods raise KafkaError."""
 
-    async def read_state(self, declared: Declaration) -> ClusterState:
+    async def read_state(self, declared: Declaration, *, only_declared_keys: bool = False) -> ClusterState:
+        """A topic has dozens of configs. With `only_declared_keys`, the state does not show which the file omits."""
         topics = await self.read_topics() if declared.topics else {}
+        keys = {key for each in declared.topics.values() for key in each.configs} if only_declared_keys else None
         return ClusterState(
             topics=topics,
-            topic_configs=await self.read_configs(ResourceType.TOPIC, declared.topics.keys() & topics.keys()),
+            topic_configs=await self.read_configs(ResourceType.TOPIC, declared.topics.keys() & topics.keys(), keys),
             security=await self.read_security(declared) if declared.services else Security(),
             queue_configs=await self.read_configs(ResourceType.GROUP, declared.queues),
             groups={each.group_id for each in await self.list_groups()} if declared.queues else (),
@@ -80,8 +82,10 @@ class StateReader(RemovalAdmin):
     async def read_topics(self) -> dict[str, TopicMetadata]:
         return {each.name: each for each in await self.list_topics() if each.name not in SYSTEM_TOPICS}
 
-    async def read_configs(self, kind: ResourceType, names: Collection[str]) -> dict[str, Configs]:
-        described = await self.describe_configs([ConfigResource(kind, name) for name in sorted(names)])
+    async def read_configs(
+        self, kind: ResourceType, names: Collection[str], keys: Collection[str] | None = None
+    ) -> dict[str, Configs]:
+        described = await self.describe_configs([ConfigResource(kind, name) for name in sorted(names)], names=keys)
         return {resource.name: _configs_of(entries) for resource, entries in described.items()}
 
     async def read_security(self, declared: Declaration | None = None) -> Security:

@@ -30,31 +30,35 @@ class Subjects:
     """The methods raise SchemaRegistryError."""
 
     def __init__(self, registry: SchemaRegistry, declared: Mapping[str, Subject]) -> None:
-        self._registry = registry
+        self.registry = registry
         self._declared = declared
         #: The version of each declared schema that the registry is known to have.
         self._versions: dict[Reference, int] = {}
+        schemas = (each for subject in declared.values() for each in subject.schemas)
+        self._imported = {each for schema in schemas for each in schema.references.values()}
 
     def plan(self) -> Plan:
         self._versions = {}
-        existing = set(self._registry.subjects())
+        existing = set(self.registry.subjects())
         plan = Plan(omitted=[f"subject {name}" for name in sorted(existing - self._declared.keys())])
-        for names in self._layers():
-            for each in in_threads(lambda name: self._plan_subject(name, exists=name in existing), names):
-                plan.steps += each.steps
-                plan.refusals += each.refusals
-                plan.omitted += each.omitted
+        with self.registry.reusing_connections():
+            for names in self._layers():
+                for each in in_threads(lambda name: self._plan_subject(name, exists=name in existing), names):
+                    plan.steps += each.steps
+                    plan.refusals += each.refusals
+                    plan.omitted += each.omitted
         return plan
 
     def take(self, action: SetCompatibility | RegisterSchema) -> None:
         """Carry out a step of the last plan, in that plan's order."""
         if isinstance(action, SetCompatibility):
-            self._registry.set_compatibility(*action)
+            self.registry.set_compatibility(*action)
             return
         name, text = action.schema.subject, self._text_of(action.schema)
         assert text is not None, "a plan registers the imported schemas first"
-        self._registry.register(name, text)
-        self._versions[action.schema] = self._registry.look_up(name, text).version
+        self.registry.register(name, text)
+        if action.schema in self._imported:
+            self._versions[action.schema] = self.registry.look_up(name, text).version
 
     def _layers(self) -> list[list[str]]:
         """Group the subjects so that each imports only from earlier groups."""
@@ -69,7 +73,7 @@ class Subjects:
     def _plan_subject(self, name: str, *, exists: bool) -> Plan:
         subject, plan = self._declared[name], Plan()
         schemas = [Reference(name, position) for position in range(len(subject.schemas))]
-        versions = self._registry.versions(name) if exists else []
+        versions = self.registry.versions(name) if exists else []
         for each in schemas if exists else ():
             self._look_up(each)
         found = [self._versions[each] for each in schemas if each in self._versions]
@@ -95,7 +99,7 @@ class Subjects:
     def _mode(self, name: str) -> str:
         """Return nothing if the registry has no modes, or does not tell them to this user."""
         try:
-            found = self._registry._call("GET", f"/mode/{quote(name, safe='')}", dict, defaultToGlobal="true")
+            found = self.registry._call("GET", f"/mode/{quote(name, safe='')}", dict, defaultToGlobal="true")
         except SchemaRegistryError as error:
             if error.is_outage:
                 raise
@@ -103,7 +107,7 @@ class Subjects:
         return str(found.get("mode"))
 
     def _plan_versions(self, plan: Plan, name: str, missing: Sequence[Reference], versions: Sequence[int]) -> None:
-        level = present = self._registry.compatibility(name)
+        level = present = self.registry.compatibility(name)
 
         def set_level(new: str) -> None:
             nonlocal level
@@ -135,7 +139,7 @@ class Subjects:
         if (text := self._text_of(schema)) is None:
             return
         try:
-            self._versions[schema] = self._registry.look_up(schema.subject, text).version
+            self._versions[schema] = self.registry.look_up(schema.subject, text).version
         except SchemaRegistryError as error:
             # The validation reports an invalid schema.
             if error.status not in (404, 422):
@@ -144,7 +148,7 @@ class Subjects:
     def _ask(self, name: str, text: SchemaText) -> list[str]:
         conflicts = None
         try:
-            conflicts = self._registry.check(name, text)
+            conflicts = self.registry.check(name, text)
         except SchemaRegistryError as error:
             if error.status == 422:
                 raise InvalidSchema(str(error)) from None
@@ -152,11 +156,11 @@ class Subjects:
                 raise
         # Some registries validate nothing for a new subject, and others call an invalid schema incompatible.
         if conflicts != []:
-            formats.parse(text.schema_type, text.text, self._registry.imports(text, name))
+            formats.parse(text.schema_type, text.text, self.registry.imports(text, name))
         return conflicts or []
 
     def _compare(self, new: Reference, level: str, versions: Sequence[int], planned: Sequence[Reference]) -> list[str]:
-        registry = self._registry
+        registry = self.registry
         earlier: list[int | Reference] = [*versions, *planned]
         compared = (
             self._parse(each)
