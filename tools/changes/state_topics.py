@@ -11,8 +11,7 @@ STATE_TOPICS: Final = {
     CONSUMER_OFFSETS: "the offsets of all groups: they would be lost",
     TRANSACTION_STATE: "the states of all transactions: they would be lost",
     SHARE_GROUP_STATE: "the delivery state of all share groups: they would be lost",
-    SCHEMAS: "all schemas of the registry: they would be lost and their ids given to new schemas, so existing "
-    "records would be unreadable or decoded wrongly",
+    SCHEMAS: "all schemas of the registry: they would be lost, and the records that use them could not be decoded",
 }
 
 

@@ -319,7 +319,7 @@ def test_a_level_is_set_for_one_subject(run):
 def test_refusals_name_the_missing_option(run):
     Path("a.json").write_text(AVRO)
     assert "--type avro" in run("schema register misnamed a.json", code=2).stderr
-    assert re.search("decoded wrongly.*--yes", run("topic delete other _schemas", code=2).stderr)
+    assert re.search("could not be decoded.*--yes", run("topic delete other _schemas", code=2).stderr)
 
 
 def test_the_examples_of_the_manual_print_what_their_comments_say(tmp_path):

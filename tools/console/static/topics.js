@@ -240,7 +240,7 @@ function topicChanges(name) {
   };
   const risk =
     name === SCHEMAS_TOPIC
-      ? " The registry loses all schemas, and gives their ids to new ones: existing records become unreadable or are decoded wrongly."
+      ? " The registry loses all schemas, and the records that use them can no longer be decoded."
       : "";
   const clear = (topic_id) =>
     confirmByName("Empty", name, `All records are deleted. The topic and its configuration stay.`, async () => {
