@@ -218,6 +218,12 @@ def _tokens(scoped: BrokerProperties, listener: str, options: Mapping[str, str],
         )
     if not url.startswith(("http://", "https://", "file:")):
         raise ConfigError(f"sasl.oauthbearer.jwks.endpoint.url of listener {listener} must use http, https or file")
+    issuer = scoped.string("sasl.oauthbearer.expected.issuer") or None
+    if issuer is None and not scoped.boolean("sasl.oauthbearer.allow.unverified.issuer"):
+        raise ConfigError(
+            f"listener {listener} would accept the tokens of any issuer that shares these keys, such as another "
+            "tenant: set sasl.oauthbearer.expected.issuer, or sasl.oauthbearer.allow.unverified.issuer=true"
+        )
     accepts_any_audience = scoped.boolean("sasl.oauthbearer.allow.unverified.audience")
     return TokenSettings(
         keys=JwksSettings(
@@ -227,7 +233,7 @@ def _tokens(scoped: BrokerProperties, listener: str, options: Mapping[str, str],
             retry_ms_max=scoped.integer("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms"),
         ),
         audiences=scoped.list("sasl.oauthbearer.expected.audience") or (None if accepts_any_audience else ()),
-        issuer=scoped.string("sasl.oauthbearer.expected.issuer") or None,
+        issuer=issuer,
         scope_claim=scoped.string("sasl.oauthbearer.scope.claim.name") or "scope",
         required_scope=frozenset(),
         user_claim=scoped.string("sasl.oauthbearer.sub.claim.name") or "sub",

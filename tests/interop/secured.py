@@ -9,7 +9,7 @@ from confluent_kafka.admin import AdminClient
 
 from tests.e2e.security.logins import CERTIFICATE, MECHANISMS, Login, librdkafka
 from tests.e2e.security.secured import secured_cluster
-from tests.e2e.security.token_issuer import AUDIENCE, TokenIssuer, token_issuer
+from tests.e2e.security.token_issuer import AUDIENCE, ISSUER, TokenIssuer, token_issuer
 from tests.interop.apache_kafka import running_kafka
 from tests.unit.cluster.security.certificate_authority import Authority
 
@@ -94,6 +94,7 @@ def _settings(directory: Path, issuer: TokenIssuer) -> dict[str, str]:
             f"{_SECURITY}.oauthbearer.OAuthBearerValidatorCallbackHandler",
         "sasl.oauthbearer.jwks.endpoint.url": issuer.keys,
         "sasl.oauthbearer.expected.audience": AUDIENCE,
+        "sasl.oauthbearer.expected.issuer": ISSUER,
     }  # fmt: skip
 
 

@@ -21,6 +21,7 @@ PR_SET_PDEATHSIG = 1
 KAFKAS_DEFAULTS = {
     "controller": {"default.replication.factor": "1", "min.insync.replicas": "1"},
     "broker": {
+        "authorizer.class.name": "",
         "blumfeld.share.kafka.defaults.enable": "true",
         "errors.deadletterqueue.auto.create.topics.enable": "false",
     },

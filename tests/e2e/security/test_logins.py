@@ -20,7 +20,7 @@ from tests.e2e.processes import command_line, roles
 from tests.e2e.security import logins
 from tests.e2e.security.logins import CERTIFICATE, MECHANISMS, PASSWORDS, Login
 from tests.e2e.security.secured import SecuredCluster, secured_cluster
-from tests.e2e.security.token_issuer import AUDIENCE, TokenIssuer, token_issuer
+from tests.e2e.security.token_issuer import AUDIENCE, ISSUER, TokenIssuer, token_issuer
 from tests.unit.cluster.security.certificate_authority import Authority
 from tests.without_wheels import import_or_skip
 
@@ -79,6 +79,7 @@ def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Secured]:
             ),
             "sasl.oauthbearer.jwks.endpoint.url": issuer.keys,
             "sasl.oauthbearer.expected.audience": AUDIENCE,
+            "sasl.oauthbearer.expected.issuer": ISSUER,
             "listener.name.secure.scram-sha-256.connections.max.reauth.ms": str(SESSION_MS),
         }  # fmt: skip
         with secured_cluster(directory / "nodes", LISTENERS, settings) as cluster:

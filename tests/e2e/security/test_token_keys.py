@@ -10,7 +10,7 @@ from confluent_kafka.admin import AdminClient
 
 from testkit.local.free_ports import free_ports
 from tests.e2e.harness import wait_for
-from tests.e2e.security.token_issuer import AUDIENCE, TokenIssuer
+from tests.e2e.security.token_issuer import AUDIENCE, ISSUER, TokenIssuer
 
 pytestmark = pytest.mark.release
 
@@ -23,6 +23,7 @@ def test_listeners_open_when_the_keys_are_read(tmp_path):
         "sasl.enabled.mechanisms=OAUTHBEARER",
         f"sasl.oauthbearer.jwks.endpoint.url={keys.as_uri()}",
         f"sasl.oauthbearer.expected.audience={AUDIENCE}",
+        f"sasl.oauthbearer.expected.issuer={ISSUER}",
     )
     command = [sys.executable, "-m", "blumfeld", "serve", "--no-environment", *(f"--set={each}" for each in settings)]
     with TokenIssuer() as issuer, log.open("w") as output, subprocess.Popen(command, stderr=output) as node:

@@ -12,8 +12,8 @@ from typing import Any
 import jwt
 from cryptography.hazmat.primitives.asymmetric import ec
 
-#: The audience that the brokers require in a token.
-AUDIENCE = "events"
+#: The audience and the issuer that the brokers require in a token.
+AUDIENCE, ISSUER = "events", "tests"
 
 
 class TokenIssuer(ThreadingHTTPServer):
@@ -34,7 +34,7 @@ class TokenIssuer(ThreadingHTTPServer):
 
     def token(self, name: str, **claims: Any) -> str:
         now_s = int(time.time())
-        content = {"sub": name, "aud": AUDIENCE, "iat": now_s, "exp": now_s + 600, **claims}
+        content = {"sub": name, "aud": AUDIENCE, "iss": ISSUER, "iat": now_s, "exp": now_s + 600, **claims}
         return jwt.encode(content, self._key, "ES256", headers={"kid": "one"})
 
 

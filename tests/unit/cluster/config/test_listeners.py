@@ -99,7 +99,11 @@ def test_session_lifetime_can_be_set_per_mechanism() -> None:
     assert found == {"PLAIN": 5000, "SCRAM-SHA-512": 7000}
 
 
-TOKENS = {"sasl.enabled.mechanisms": "OAUTHBEARER", "sasl.oauthbearer.jwks.endpoint.url": "https://issuer.example/keys"}
+TOKENS = {
+    "sasl.enabled.mechanisms": "OAUTHBEARER",
+    "sasl.oauthbearer.jwks.endpoint.url": "https://issuer.example/keys",
+    "sasl.oauthbearer.expected.issuer": "us",
+}
 
 
 def test_tokens_are_validated_with_keys_from_the_jwks_url() -> None:
@@ -184,7 +188,7 @@ def test_unsupported_security_settings_are_ignored_without_secured_listeners() -
         ({"blumfeld.sasl.plain.users": ""}, "listener SASL_SSL has no PLAIN users"),
         ({"controller.quorum.voters": "1@a:9096,2@b:9096"}, "brokers send records to each other unencrypted"),
         ({"authorizer.class.name": AUTHORIZER}, "super.users is empty: no user may create the first ACL"),
-        ({"super.users": "User:admin"}, "all operations are allowed"),
+        ({"super.users": "User:admin", "authorizer.class.name": ""}, "all operations are allowed"),
     ],
 )
 def test_likely_mistakes_cause_a_warning(values: dict[str, str], words: str) -> None:
@@ -244,11 +248,17 @@ def test_the_audience_is_unverified_only_if_that_is_allowed_and_none_is_expected
         assert sasl(TOKENS | values).mechanisms[OAUTHBEARER].tokens.audiences == audiences
 
 
-@pytest.mark.parametrize(
-    "values", [{}, {"sasl.oauthbearer.expected.issuer": "us"}, {"sasl.oauthbearer.allow.unverified.issuer": "true"}]
-)
-def test_an_unverified_issuer_causes_a_warning_unless_it_is_allowed(values):
-    assert any("any issuer" in each for each in config(**TOKENS, **values).properties.warnings) == (not values)
+def test_an_unverified_issuer_is_refused_unless_it_is_allowed():
+    values = TOKENS | {"sasl.oauthbearer.expected.issuer": ""}
+    with pytest.raises(ConfigError, match="tokens of any issuer"):
+        config(**values)
+    allowed = sasl(values | {"sasl.oauthbearer.allow.unverified.issuer": "true"})
+    assert allowed.mechanisms[OAUTHBEARER].tokens.issuer is None
+
+
+def test_super_users_without_an_authorizer_are_refused():
+    with pytest.raises(ConfigError, match="every user may do everything"):
+        config(**{"super.users": "User:admin"})
 
 
 @pytest.mark.parametrize(
