@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final, Literal
 
 from client.arguments import INT64_MAX, check_integer, check_text, wrong_type
+from client.config import ClientConfig
 from client.producer.accumulator import record_size
 from client.serializers import Converter, SerializationContext, converter
 from cluster.records.batch import NO_TIMESTAMP
@@ -31,6 +32,8 @@ class RecordEncoder:
         self._serialize_key = converter("key_serializer", key_serializer, "serialize")
         self._serialize_value = converter("value_serializer", value_serializer, "serialize")
         self.has_serializer = key_serializer is not None or value_serializer is not None
+        #: Whether a record may go into a batch as it is, without `encode`.
+        self.is_optional = not self.has_serializer
 
     def encode(
         self, topic: str, key: Any, value: Any, timestamp_ms: int | None, headers: HeaderPairs
@@ -51,6 +54,24 @@ class RecordEncoder:
             value = _encode_field("value", value, self._serialize_value, topic, headers)
         prepared = prepare_in_c(key, value, timestamp_ms, headers) if _HAS_C else None
         return prepared or prepare_in_python(key, value, timestamp_ms, headers)
+
+
+class TracingEncoder(RecordEncoder):
+    """The encoder for enable.tracing=true. The constructor also raises ConfigError."""
+
+    def __init__(self, config: ClientConfig, clock: Clock, key_serializer: object, value_serializer: object) -> None:
+        # Imported late because it needs an optional package.
+        from client.tracing import Tracing
+
+        super().__init__(clock, key_serializer, value_serializer)
+        self._tracing = Tracing(config)
+        self.is_optional = False
+
+    def encode(
+        self, topic: str, key: Any, value: Any, timestamp_ms: int | None, headers: HeaderPairs
+    ) -> tuple[RecordFields, int]:
+        with self._tracing.creating(topic):
+            return super().encode(topic, key, value, timestamp_ms, self._tracing.with_context(_encode_headers(headers)))
 
 
 def prepare_in_python(key: object, value: object, timestamp_ms: int, headers: object) -> tuple[RecordFields, int]:

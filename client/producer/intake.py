@@ -85,7 +85,7 @@ class Intake:
         self._totals = sender.open_batches.totals
         self._clock = cluster.clock
         #: Whether `append_to_open` can do the work of `prepare`.
-        self.skips_prepare = APPENDS_IN_C and self._uses_murmur2 and not encoder.has_serializer
+        self.skips_prepare = APPENDS_IN_C and self._uses_murmur2 and encoder.is_optional
         self._routes: dict[str, _Routes] = {}
         self._without_metadata: dict[str, list[_Waiting]] = {}
         self._without_room: deque[_Waiting] = deque()

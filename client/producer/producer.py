@@ -28,7 +28,7 @@ from client.producer.delivery import Delivery as Delivery
 from client.producer.delivery import OnDelivery as OnDelivery
 from client.producer.delivery import RecordMetadata as RecordMetadata
 from client.producer.encoder import HeaderPairs as HeaderPairs
-from client.producer.encoder import RecordEncoder
+from client.producer.encoder import RecordEncoder, TracingEncoder
 from client.producer.intake import Intake, check_still_open
 from client.producer.intake import Partitioner as Partitioner
 from client.producer.open_batches import append_to_open
@@ -75,7 +75,8 @@ class Producer(Generic[SentKeyT, SentValueT]):
         check_callback("partitioner", partitioner)
         self._config = producer_config(merge_settings(config, settings))
         self._cluster = cluster or Cluster(self._config, auto_create=True)
-        encoder = RecordEncoder(self._cluster.clock, key_serializer, value_serializer)
+        encoding = self._cluster.clock, key_serializer, value_serializer
+        encoder = TracingEncoder(self._config, *encoding) if self._config.enable_tracing else RecordEncoder(*encoding)
         #: None without transactional.id.
         self._transactions: Transactions | None = None
         if self._config.transactional_id:
