@@ -8,6 +8,7 @@ from client.errors import ClientError
 from client.network.client import Cluster
 from client.producer.closing import close_quietly
 from client.producer.copying_producer import CopyingProducer
+from client.replay_headers import REPLAY_PREFIX
 from client.wording import describe_exception
 from cluster.errors import ErrorCode
 
@@ -58,7 +59,7 @@ class DeadLetters:
             "delivery.count": attempts,
             "exception": describe_exception(error)[:_EXCEPTION_CHARS_MAX],
         }
-        headers = [header for header in record.headers if not header[0].startswith(_HEADER_PREFIX)]
+        headers = [header for header in record.headers if not header[0].startswith((_HEADER_PREFIX, REPLAY_PREFIX))]
         headers += [(_HEADER_PREFIX + name, str(value).encode(errors="replace")) for name, value in added.items()]
         await self._producer.send_and_wait(self.topic, record.value, key=record.key, headers=headers)
 

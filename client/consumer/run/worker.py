@@ -8,6 +8,7 @@ import asyncio
 import sys
 from collections.abc import Awaitable, Collection, Iterator
 from contextvars import ContextVar
+from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from client.config import ConsumerConfig
@@ -18,6 +19,7 @@ from client.consumer.run.scheduler import AfterFailure, Job, Scheduler
 from client.errors import ClientError, timed_out
 from client.network.client import Cluster
 from client.network.problem_log import log
+from client.replay_headers import is_for_other_group
 from client.wording import count, describe_exception
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
@@ -153,12 +155,22 @@ class Worker:
         self._scheduler.partition_count = max(1, len(assignment))
         if (letters := self._dead_letters) is not None and any(each.topic == letters.topic for each in assignment):
             raise ValueError(f"dead_letter_topic is {letters.topic}, which this consumer reads: choose another topic")
+        if any(map(attrgetter("headers"), records)):
+            records = [record for record in records if not self._passes_over(record)]
         self._scheduler.add(records)
         self._start_slots()
         if self._clock.now_ms() >= self._next_report_ms:
             self._next_report_ms = self._clock.now_ms() + _REPORT_MS
             for job, error in self._overdue_jobs():
                 self._cluster.problems.warn(("overdue", job.number), str(error))
+
+    def _passes_over(self, record: ConsumerRecord) -> bool:
+        """Acknowledge a record that was replayed for another group."""
+        if is_other := is_for_other_group(
+            self._config.group_id, record.topic, record.key, record.value, record.headers
+        ):
+            record.accept()
+        return is_other
 
     def _on_jobs_dropped(self) -> None:
         self._start_slots()
