@@ -50,9 +50,9 @@ def registry(
     """
     from cli.http_servers import announce, open_listener
     from cluster.config.tls import CertificateStores, Store
+    from cluster.net.web_pages import WebPageGuard
     from node.registry.server import serve, tls_context
     from node.registry.settings import RegistrySettings
-    from tools.http.web_pages import WebPageGuard
 
     store = Store(key="--key-store", path=key_store)
     certificate = CertificateStores(key_store=store, trust_store=None) if key_store else None

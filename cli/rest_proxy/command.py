@@ -65,7 +65,7 @@ def rest_proxy(
     """
     from cli.http_servers import announce, open_listener
     from cluster.config.tls import CertificateStores, Store
-    from tools.http.web_pages import WebPageGuard
+    from cluster.net.web_pages import WebPageGuard
     from tools.rest.server import certificate_of, serve
     from tools.rest.settings import RestSettings
 

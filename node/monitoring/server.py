@@ -12,10 +12,10 @@ import uvicorn
 
 from cluster.config.node import NodeConfig
 from cluster.net.listening import listening_socket
+from cluster.net.web_pages import WebPageGuard
 from node.monitoring.channel import Channel
 from node.monitoring.endpoints import Endpoints, text_page
 from tools.http.protocol import EvictingHttpProtocol
-from tools.http.web_pages import WebPageGuard
 
 log = logging.getLogger(__name__)
 

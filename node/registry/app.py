@@ -13,6 +13,7 @@ from client.schemas.format import InvalidSchema
 from cluster.diagnostics.rate_limited_log import RateLimitedLog
 from cluster.errors import ErrorCode, KafkaError
 from cluster.host.clock import SystemClock
+from cluster.net.web_pages import WebPageGuard
 from cluster.security.acls import AclOperation
 from node.registry.clients import client_of
 from node.registry.content import Json
@@ -21,7 +22,6 @@ from node.registry.logins import Logins
 from node.registry.parsing import SchemaCache
 from node.registry.routes import Action, BareText, Call, Route, find_route
 from node.registry.store import Store
-from tools.http.web_pages import WebPageGuard
 
 log = logging.getLogger(__name__)
 

@@ -4,8 +4,8 @@ from dataclasses import dataclass, field
 
 from client.config import ClientConfig, client_config
 from cluster.config.tls import CertificateStores
+from cluster.net.web_pages import WebPageGuard
 from tools.http.logins import needs_login
-from tools.http.web_pages import WebPageGuard
 from tools.target import Target
 
 

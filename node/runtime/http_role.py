@@ -13,7 +13,7 @@ from cluster.ids import Endpoint
 
 if TYPE_CHECKING:
     from client.config import ClientConfig
-    from tools.http.web_pages import WebPageGuard
+    from cluster.net.web_pages import WebPageGuard
     from tools.target import Target
 
 _TIMEOUT_MS: Final = 10_000
@@ -33,7 +33,7 @@ def target_of(config: NodeConfig, server: str) -> "Target":
 
 def guard_of(config: NodeConfig, bind: Endpoint, origins_key: str = "") -> "WebPageGuard":
     """Browsers may use the node's own names, and the listed ones. Raises ConfigError."""
-    from tools.http.web_pages import WebPageGuard
+    from cluster.net.web_pages import WebPageGuard
 
     key = "blumfeld.http.allowed.hosts"
     return WebPageGuard(

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
 from cluster.config.addresses import is_loopback
-from tools.http.web_pages import is_ip_address
+from cluster.net.web_pages import is_ip_address
 
 READ_ONLY_REFUSAL: Final = (
     "this console is read-only for this cluster -> start it without --read-only, or without its --read-only-cluster"

@@ -15,8 +15,8 @@ from client.config import (
 )
 from cluster.config.tls import CertificateStores
 from cluster.config.values import ConfigError, Key
+from cluster.net.web_pages import WebPageGuard
 from tools.http.logins import needs_login
-from tools.http.web_pages import WebPageGuard
 from tools.registry_target import RegistryTarget
 from tools.target import Target
 

@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.config.values import ConfigError
-from tools.http.web_pages import WebPageGuard
+from cluster.net.web_pages import WebPageGuard
 
 GUARD = WebPageGuard(["Kafka.test"], ["http://app.test:8000"])
 BROWSER = {"user-agent": "Mozilla/5.0 (X11; Linux x86_64) Chrome/140.0.0.0", "accept-language": "en-US"}
