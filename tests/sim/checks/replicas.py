@@ -7,7 +7,7 @@ the log starts, ends and was truncated.
 from bisect import bisect_right
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from broker.log import names
 from broker.log.catalog.edits import parse
@@ -35,7 +35,7 @@ class StoredBatch(NamedTuple):
     path: str
     position: int
     #: The file that had `path` when the batch was read.
-    file: object
+    file: Any
 
 
 class Mirror:
