@@ -99,9 +99,16 @@ register
   exit 1
 }
 register
+
+mkdir -m 755 "$WORK/declared"
+echo '"long"' >"$WORK/declared/bill.avsc"
+echo '{topics: {bills: {replicas: 3}}, subjects: {bills-value: {schemas: bill.avsc}}}' >"$WORK/declared/blumfeld.yaml"
+DECLARED=$WORK/declared quietly "$WORK/apply.log" $COMPOSE run --rm apply
+grep "applied 2 steps" "$WORK/apply.log"
+DECLARED=$WORK/declared quietly "$WORK/apply.log" $COMPOSE run --rm apply --check
 quietly "$WORK/down.log" $COMPOSE down -v -t 0
 IS_DOWN=1
-echo "$SECONDS s  the failover has passed"
+echo "$SECONDS s  the failover and apply have passed"
 
 # lives CHOICE: take compose files through restarts, new containers and edits.
 lives() {

@@ -1,5 +1,6 @@
 """The chart and the image on a real kubelet. `make job NAME=kubernetes` runs this in its own namespaces."""
 
+import json
 import re
 import ssl
 import subprocess
@@ -173,6 +174,35 @@ def test_a_secured_cluster_with_its_own_controllers_serves_all_its_parts(release
     assert "restore controllers.dedicated" in release.log("blumfeld-check")
     release.helm("uninstall", "blumfeld", "--wait")
     release.upgrade(controllers={"dedicated": True}, registry={}, console={})
+    assert "kept" in release.records("orders")
+
+
+def test_the_last_job_applies_a_file_and_only_its_confirmed_risks(release):
+    def declare(partitions):
+        content = {
+            "topics": {"orders": {"partitions": partitions}},
+            "services": {"shop": {"write": "orders", "password": {"variable": "SHOP_PASSWORD"}}},
+            "subjects": {"orders-value": {"schemas": "order.avsc"}},
+        }
+        files = {"blumfeld.yaml": json.dumps(content), "order.avsc": '"long"'}
+        config_map = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "declared"}, "data": files}
+        release.kubectl("apply", "-f", "-", text=json.dumps(config_map))
+
+    release.secret("users", PASSWORDS)
+    release.secret("passwords", {"SHOP_PASSWORD": "tea"})
+    declare(partitions=1)
+    applying = {"configMap": "declared", "existingSecret": "passwords"}
+    one_node = {"brokers": {"count": 1}, "controllers": {"count": 1}}
+    release.upgrade(**one_node, auth={"existingSecret": "users"}, registry={"enabled": True}, apply=applying)
+    assert "register order.avsc" in release.log("blumfeld-finish")
+    as_shop = "-X sasl.mechanism=SCRAM-SHA-512 -X sasl.jaas.config= -X sasl.username=shop -X sasl.password=tea"
+    release.run(f"produce orders {as_shop}", text="kept\n")
+
+    declare(partitions=2)
+    assert release.upgrade(check=False).returncode
+    assert "--confirm orders/partitions=2" in release.log("blumfeld-finish")
+    release.upgrade(apply=applying | {"confirm": ["orders/partitions=2"]})
+    assert "partitions=2" in release.run("topic describe orders")
     assert "kept" in release.records("orders")
 
 
