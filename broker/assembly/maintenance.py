@@ -19,7 +19,9 @@ class MaintenanceParts:
         self._process = process
         self._replicas = replicas
         self._restarts = restarts
-        self._segment_keeper = SegmentKeeper(logs.files, clock, self._deleted_segments_bytes_max)
+        self._segment_keeper = SegmentKeeper(
+            logs.files, clock, self._deleted_segments_bytes_max, lambda: replicas.is_disk_full
+        )
         self.erasures = ErasureExchange(
             broker_id=config.node_id,
             files=logs.files,

@@ -39,7 +39,9 @@ _PAUSE_MS_MAX: Final = 10_000
 class SegmentKeeper:
     """The constructor blocks. While `bytes_max` returns None, no segment is set aside, and the size has no limit."""
 
-    def __init__(self, files: FileCache, clock: Clock, bytes_max: Callable[[], int | None]) -> None:
+    def __init__(
+        self, files: FileCache, clock: Clock, bytes_max: Callable[[], int | None], is_disk_full: Callable[[], bool]
+    ) -> None:
         self._disk = disk = files.disk
         self._segments = segments = files.deleted_segments
         self._clock = clock
@@ -63,6 +65,7 @@ class SegmentKeeper:
             segments.running_ms = read_running_ms(disk, [*self._sizes, *notes])
             self._notes_due_ms = 0 if notes else None
         segments.is_enabled, segments.wall_ms = lambda: bool(bytes_max()), clock.wall_ms
+        segments.may_write_notes = lambda: bytes_max() is not None and not is_disk_full()
 
     async def run(self, is_short_of_space: Callable[[], bool] = bool) -> None:
         segments = self._segments
@@ -117,7 +120,7 @@ class SegmentKeeper:
             # Wait for the appends. The sync itself must not hold up the other changes of files.
             await disk.start_in_order(lambda: None).wait()
             await disk.start(partial(sync_notes, disk)).wait()
-        if self._notes_due_ms is not None and self._notes_due_ms <= segments.running_ms and segments.is_enabled():
+        if self._notes_due_ms is not None and self._notes_due_ms <= segments.running_ms and segments.may_write_notes():
             self._notes_due_ms = segments.running_ms + HOUR_MS
             if not await disk.start_in_order(partial(forget_notes, disk, segments.running_ms - KEPT_MS)).wait():
                 self._notes_due_ms = None

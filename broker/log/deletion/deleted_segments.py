@@ -110,6 +110,7 @@ class DeletedSegments:
     def __init__(self, disk: Disk) -> None:
         self._disk = disk
         self.is_enabled: Callable[[], bool] = lambda: False
+        self.may_write_notes: Callable[[], bool] = lambda: False
         self.wall_ms: Callable[[], int] = lambda: 0
         #: Advances only while a broker runs on this directory.
         self.running_ms = 0
@@ -139,8 +140,8 @@ class DeletedSegments:
             del self._noted[note.key]
 
     def write_notes(self) -> None:
-        """The notes wait in memory while no segment is set aside, as on a full disk, and after a failed write."""
-        if self._unwritten and self.is_enabled():
+        """The notes wait in memory while the metadata is unknown or the disk is full, and after a failed write."""
+        if self._unwritten and self.may_write_notes():
             self.has_new_notes = True
             self._disk.start_in_order(self._append_unwritten)
 

@@ -28,10 +28,10 @@ def salvaged(root):
     return [line for line in result.stdout_bytes.splitlines() if not line.startswith(b"warning")]
 
 
-def keep(broker, clock=None, bytes_max=lambda: 2**30):
+def keep(broker, clock=None, bytes_max=lambda: 2**30, is_disk_full=bool):
     broker.directory.disk.free_bytes = broker.directory.disk.size_bytes = lambda: 2**40
     broker.directory.disk.inodes = lambda: (0, 0)
-    return SegmentKeeper(broker.directory.files, clock or LoopClock(), bytes_max)
+    return SegmentKeeper(broker.directory.files, clock or LoopClock(), bytes_max, is_disk_full)
 
 
 def delete_topic(broker, isr=(1, 2)):

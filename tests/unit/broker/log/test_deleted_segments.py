@@ -187,15 +187,18 @@ def test_the_small_files_of_later_checks_do_not_displace_the_first_ones():
     assert list(surplus.surplus(sizes, 0, 2**30, ROOMY)) == list(sizes)[2:4]
 
 
-def test_a_note_waits_for_a_full_disk_follows_a_torn_line_and_lasts_for_a_day(tmp_path):
+@pytest.mark.parametrize("bytes_max", [0, 1])
+def test_a_note_waits_for_a_full_disk_follows_a_torn_line_and_lasts_for_a_day(tmp_path, bytes_max):
     async def scene():
-        broker, limit = written(tmp_path), [0]
+        broker, room = written(tmp_path), [0]
         files = broker.directory.files
         (tmp_path / DELETED_SEGMENTS).mkdir()
         (tmp_path / NOTES_FILE).write_text("f" * 32 + " 0 12")
-        task = asyncio.ensure_future(keep(broker, bytes_max=lambda: limit[0]).run())
+        task = asyncio.ensure_future(
+            keep(broker, bytes_max=lambda: room[0] and bytes_max, is_disk_full=lambda: not room[0]).run()
+        )
         delete_topic(broker)
-        for limit[0], passed_ms, ends in ((0, 0, []), (1, 0, [30]), (1, KEPT_MS // 2, [30]), (1, KEPT_MS // 2, [])):
+        for room[0], passed_ms, ends in ((0, 0, []), (1, 0, [30]), (1, KEPT_MS // 2, [30]), (1, KEPT_MS // 2, [])):
             files.deleted_segments.running_ms += passed_ms
             await asyncio.sleep(3)
             assert [each.high_watermark for each in read_notes(files.disk)] == ends

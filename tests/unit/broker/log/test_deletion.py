@@ -39,7 +39,7 @@ def written(root):
 def watch(files, **settings):
     properties = {f"blumfeld.deleted.records.{name}": str(each) for name, each in settings.items()}
     DeletedRecords(files, LoopClock(), BrokerProperties.of(properties)).start_watching()
-    return SegmentKeeper(files, LoopClock(), lambda: None)
+    return SegmentKeeper(files, LoopClock(), lambda: None, bool)
 
 
 def diverge(log, offset):
