@@ -108,7 +108,9 @@ def test_no_call_always_fares_worse_than_with_kafka(cluster, state):
 
 @pytest.mark.parametrize("state", STATES_OF_SENDS)
 def test_steady_sends_recover_as_with_kafka(cluster, state):
-    assert always_worse_than_kafka(cluster, state, PRODUCERS, SteadySender) == {}
+    """A producer that can stay broken with Kafka is left out, because nothing could be worse."""
+    recovering = [each for each in PRODUCERS if worst_allowed(state)[f"{each} sends"] != OUTCOMES[-1]]
+    assert always_worse_than_kafka(cluster, state, recovering, SteadySender) == {}
 
 
 def runs_of(states, clients):
