@@ -1,6 +1,7 @@
 """`make soak`: runs rounds and workers on three nodes, and kills nodes. Fails if anything is lost or still grows."""
 
 import argparse
+import os
 import re
 import shutil
 import signal
@@ -17,9 +18,10 @@ from testkit.local.cluster import load, secure
 from testkit.local.free_ports import free_ports
 from tests.e2e.harness import blumfeld, check_logs
 from tests.e2e.security.secured import lay_out
+from tests.soak.census import census
 from tests.soak.figures import Figures
 from tests.soak.rounds import SETTINGS, Rounds
-from tests.soak.verdict import trends
+from tests.soak.verdict import container_trends, trends
 from tests.soak.workers import Workers
 
 #: Rounds start at most this often, so that the amount of unexpired state does not follow the machine's speed.
@@ -28,10 +30,13 @@ PERIOD_S = 3.0
 KILLED_NODES = (2, 3)
 #: How long a killed node stays down. The workers go on meanwhile, and the rounds wait.
 DOWN_S = 10
+#: A census of all containers takes seconds, so a run has only this many, all after its warm-up.
+CENSUSES = 15
 
 
 def soak(directory, minutes, kill_every_s, settings):
-    """Return the sample of each round, and the workers' ledger."""
+    """Return the sample of each round and the censuses, and the workers' ledger."""
+    os.environ |= census.variables(directory)
     cluster = lay_out(directory, {"PLAINTEXT": "PLAINTEXT", "USERS": "SASL_SSL"}, settings)
     secure(cluster.local)
     try:
@@ -53,12 +58,14 @@ def soak(directory, minutes, kill_every_s, settings):
 
 
 def run_rounds(cluster, rounds, figures, duration_s, kill_every_s):
-    samples, victims = [], cycle(KILLED_NODES)
+    samples, censuses, victims = [], [], cycle(KILLED_NODES)
     end_s, kill_s = time.monotonic() + duration_s, time.monotonic() + kill_every_s
     while (started_s := time.monotonic()) < end_s:
         rounds.run(len(samples) + 1)
         time.sleep(max(0, started_s + PERIOD_S - time.monotonic()))
         samples.append(figures.take())
+        while len(censuses) < min(CENSUSES, 2 * CENSUSES * (time.monotonic() - end_s) / duration_s + CENSUSES):
+            censuses.append(figures.count_containers())
         if kill_s <= time.monotonic() < end_s:
             node_id, kill_s = next(victims), time.monotonic() + kill_every_s
             print(f"{time.strftime('%H:%M:%S')}  killing node {node_id} after round {len(samples)}", flush=True)
@@ -69,7 +76,7 @@ def run_rounds(cluster, rounds, figures, duration_s, kill_every_s):
             figures.follow(cluster.node(node_id))
             # A long run outlasts the rotation of the logs.
             check_logs(cluster.local.directory)
-    return samples
+    return samples, censuses
 
 
 def main():
@@ -82,13 +89,15 @@ def main():
     directory = Path(tempfile.mkdtemp(prefix="blumfeld-soak-"))
     print(f"the cluster is in {directory}, which is kept after a failure", flush=True)
     settings = {key: str(value) for key, value in SETTINGS.items()} | parse_assignments(options.set)
-    samples, ledger = soak(directory, options.minutes, options.kill_every, settings)
-    found = trends(samples)
+    (samples, censuses), ledger = soak(directory, options.minutes, options.kill_every, settings)
+    containers = container_trends(censuses)
+    found = trends(samples) + [each for each in containers if each.is_growing]
     for trend in found:
         levels = "".join(f"{level:9.1f}" for level in trend.levels)
         print(f"{trend.subject:24}{trend.quantity:26}{levels}{'  GROWS' * trend.is_growing}")
     growing = sum(trend.is_growing for trend in found)
-    print(f"{growing} of {len(found)} figures still grow in the second half of {len(samples)} rounds")
+    judged = f"{len(samples[0])} figures and {len(containers)} containers"
+    print(f"{growing} of {judged} still grow in the second half of {len(samples)} rounds")
     print(f"the workers: {ledger}")
     check_logs(directory)
     if growing or not ledger.is_correct:

@@ -1,12 +1,16 @@
 """Measures the processes, the files and the metrics of a local cluster."""
 
+import json
 import os
+import time
 
 import psutil
 
 from node.runtime import node_lock
+from tests.e2e.harness import wait_for
+from tests.soak.census import census
 from tests.soak.rounds import http
-from tests.soak.verdict import DESCRIPTORS, FILES, MEMORY, PROCESSOR, SERIES, THREADS
+from tests.soak.verdict import DESCRIPTORS, FILES, PROCESSOR, SERIES, THREADS
 
 _SERVERS = ("console", "registry", "rest-proxy", "fault-proxy")
 
@@ -37,7 +41,7 @@ class Figures:
 
     def take(self):
         """Return a sample for the verdict. Its processor times are those since the last one."""
-        sample = {}
+        sample, loop_ms = {}, _fixed_loop_ms()
         for node in self._local.nodes:
             sample[node.directory.name, FILES] = _count_files(node.directory)
             for page in ("metrics", "metrics/cluster"):
@@ -47,13 +51,31 @@ class Figures:
         for name, process in self._processes.items():
             assert process.status() != psutil.STATUS_ZOMBIE, f"{name} has ended"
             processor_ms = _processor_ms(process)
-            sample[name, PROCESSOR], self._processor_ms[name] = processor_ms - self._processor_ms[name], processor_ms
-            # The kernel drops unused pages of libraries at any time, which would hide a leak of the same size.
-            memory = process.memory_info()
-            sample[name, MEMORY] = (memory.rss - memory.shared) / 1e6
+            sample[name, PROCESSOR] = (processor_ms - self._processor_ms[name]) / loop_ms
+            self._processor_ms[name] = processor_ms
             sample[name, DESCRIPTORS] = process.num_fds()
             sample[name, THREADS] = process.num_threads()
         return sample
+
+    def count_containers(self):
+        """Return the length of each container in each process. The next sample leaves out the CPU time for this."""
+        lengths = {}
+        for name, process in self._processes.items():
+            file = self._local.directory / f"census-{process.pid}.json"
+            process.send_signal(census.SIGNAL)
+            wait_for(lambda file=file: file.exists() or None, f"the census of {name}", 60)
+            lengths |= {f"{name} {holder}": length for holder, length in json.loads(file.read_text()).items()}
+            file.unlink()
+        self._processor_ms = {name: _processor_ms(process) for name, process in self._processes.items()}
+        return lengths
+
+
+def _fixed_loop_ms():
+    """The speed of a shared machine drifts by more than the growth that we look for."""
+    started_s = time.thread_time()
+    for _ in range(100):
+        sorted(str(number) for number in range(1000))
+    return 1000 * (time.thread_time() - started_s)
 
 
 def _processor_ms(process):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.soak.verdict import DESCRIPTORS, MEMORY, ROUNDS_MIN, TOLERANCES, trends
+from tests.soak.verdict import DESCRIPTORS, FILES, ROUNDS_MIN, TOLERANCES, container_trends, trends
 
 
 def growing(quantity, value_in, rounds=600):
@@ -15,8 +15,10 @@ def test_steady_growth_is_found(quantity):
     assert growing(quantity, lambda index: 100 + index / 4) == ["leaky"]
 
 
-def test_a_leak_of_4_kb_a_round_is_found_in_two_hours_whatever_the_size_of_the_process():
-    assert growing(MEMORY, lambda index: 100 + 0.004 * index, rounds=2300) == ["leaky"]
+def test_a_container_that_gains_an_element_in_each_round_is_named():
+    censuses = [{"broker-1 Notes._unwritten": 1100 + 75 * index, "broker-1 Log.segments": 900} for index in range(15)]
+    censuses[3]["broker-1 Request.partitions"] = 5000
+    assert [each.subject for each in container_trends(censuses) if each.is_growing] == ["broker-1 Notes._unwritten"]
 
 
 def test_growth_is_found_below_periodic_cleanups():
@@ -35,11 +37,11 @@ def test_growth_is_found_below_periodic_cleanups():
     ],
 )
 def test_other_changes_are_no_growth(value_in):
-    assert growing(MEMORY, value_in) == []
+    assert growing(FILES, value_in) == []
 
 
 def test_too_few_rounds_or_a_missing_figure_do_not_pass():
     with pytest.raises(ValueError, match="too few"):
-        growing(MEMORY, lambda _: 1, ROUNDS_MIN - 1)
+        growing(FILES, lambda _: 1, ROUNDS_MIN - 1)
     with pytest.raises(ValueError, match=r"lack.*broker-1"):
-        trends([{("broker-1", MEMORY): 1}] * ROUNDS_MIN + [{}])
+        trends([{("broker-1", FILES): 1}] * ROUNDS_MIN + [{}])

@@ -5,22 +5,22 @@ from itertools import pairwise
 from statistics import median
 from typing import NamedTuple
 
-MEMORY, DESCRIPTORS, THREADS, FILES, SERIES, PROCESSOR = (
-    "memory in MB",
+ELEMENTS, DESCRIPTORS, THREADS, FILES, SERIES, PROCESSOR = (
+    "elements",
     "descriptors",
     "threads",
     "files",
     "metric series",
-    "processor ms for a round",
+    "CPU time, in fixed loops",
 )
 #: For each quantity, the rise that is tolerated: a fraction of the first level, and at least an amount.
 TOLERANCES = {
-    MEMORY: (0, 2),
+    ELEMENTS: (0.05, 40),
     DESCRIPTORS: (0.1, 8),
     THREADS: (0.1, 4),
     FILES: (0.1, 20),
     SERIES: (0.05, 10),
-    PROCESSOR: (0.15, 20),
+    PROCESSOR: (0.15, 2),
 }
 #: The first half of the rounds is the warm-up, and each third of the rest needs several.
 ROUNDS_MIN = 18
@@ -44,6 +44,12 @@ class Trend(NamedTuple):
         return last - first > tolerance and all(b - a > tolerance / 4 for a, b in pairwise(self.levels))
 
 
+def container_trends(censuses: Sequence[Mapping[str, float]]) -> list[Trend]:
+    """The censuses follow the warm-up. Each has lengths by name, and lacks the containers that were empty."""
+    names = set().union(*censuses)
+    return [_trend((name, ELEMENTS), [each.get(name, 0) for each in censuses]) for name in sorted(names)]
+
+
 def trends(samples: Sequence[Sample]) -> list[Trend]:
     """Raise ValueError if there are too few samples, or if a figure is missing from some of them."""
     if len(samples) < ROUNDS_MIN:
@@ -51,7 +57,10 @@ def trends(samples: Sequence[Sample]) -> list[Trend]:
     keys = set().union(*samples)
     if missing := keys - keys.intersection(*samples):
         raise ValueError(f"some rounds lack {sorted(missing)}")
-    size = len(samples) // 6
-    judged = samples[-3 * size :]
-    thirds = [judged[start : start + size] for start in (0, size, 2 * size)]
-    return [Trend(*key, tuple(median(each[key] for each in third) for third in thirds)) for key in sorted(keys)]
+    return [_trend(key, [each[key] for each in samples[len(samples) // 2 :]]) for key in sorted(keys)]
+
+
+def _trend(key: tuple[str, str], values: Sequence[float]) -> Trend:
+    size = len(values) // 3
+    judged = values[-3 * size :]
+    return Trend(*key, tuple(median(judged[start : start + size]) for start in (0, size, 2 * size)))

@@ -1,0 +1,5 @@
+"""Python imports this at the start of each process of the soak."""
+
+import census
+
+census.install()
