@@ -12,6 +12,7 @@ from client.config import CONSUMER_KEYS, PRODUCER_KEYS
 from cluster.diagnostics.printable import one_line
 from cluster.errors import ErrorCode, KafkaError
 from tools.registry_target import RegistryTarget
+from tools.replay.audience import Audience
 from tools.replay.replay import Choice, open_replay
 from tools.search.decoding import RecordDecoding
 
@@ -27,10 +28,15 @@ async def redrive(target: Target, group_id: str, *, dry_run: bool, in_doubt: str
         return one_line(f"{verb} {count(number, 'dead letter')} of {group_id} back from {topic}")
 
     config, decoding = target.config({**PRODUCER_KEYS, **CONSUMER_KEYS}), RecordDecoding(RegistryTarget(target=target))
-    choice = Choice(topic=topic, share_group=group_id, needs_ledger=False, in_doubt=in_doubt)
+    choice = Choice(
+        topic=topic, share_group=group_id, needs_ledger=False, in_doubt=in_doubt, audience=Audience.FAILED_GROUP
+    )
     async with open_replay(config, decoding, choice) as run:
         await run_replay.with_progress(run, run.survey())
         run_replay.warn_of_plan(run)
+        if run.other_readers is not None:
+            effect = "groups that do not use Consumer.run will handle these records again"
+            echo(f"warning: {one_line(run.other_readers)}; {effect}", err=True)
         steps = run.rehearse() if dry_run else run.send()
         cure = f"blumfeld group config {shell_word(group_id)} --set errors.deadletterqueue.copy.record.enable=true"
         await run_replay.send(run, steps, describe, advice=f" -> keep copies in future: {cure}")

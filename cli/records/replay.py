@@ -1,6 +1,8 @@
 """`blumfeld replay`: sends dead letters back to their origins, or copies a selection of records to another topic."""
 
-from typing import TYPE_CHECKING
+import sys
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
 
 import click
 
@@ -8,12 +10,15 @@ from cli import failures
 from cli.options import HELP_OPTIONS, in_doubt_option, partitions_option, target_options
 from cli.records.filters import filter_options
 from cli.schema.options import registry_options
+from cli.terminal import echo
 from client.schemas.records.decodings import DECODINGS
 from tools.positions import Position, PositionError, parse_position
 from tools.registry_target import RegistryTarget
 
 if TYPE_CHECKING:
     from tools.search.selection import Selection
+
+_AUDIENCES: Final = click.Choice(("failed-group", "all-groups"))
 
 
 def _position(ctx: click.Context, param: click.Parameter, value: str | None) -> Position | None:
@@ -29,6 +34,12 @@ def _position(ctx: click.Context, param: click.Parameter, value: str | None) -> 
 @click.argument("topic")
 @click.option("--send", is_flag=True, help="Send the records.  [default: only show what would be sent, and where]")
 @click.option("--to", metavar="TOPIC", help="Copy the records to this topic.  [default: each dead letter's origin]")
+@click.option(
+    "--for",
+    "audience",
+    type=_AUDIENCES,
+    help="Who should handle a dead letter again.  [default: the failed group; ask if other groups read the topic]",
+)
 @click.option("--error", "errors", multiple=True, metavar="TEXT", help="Only dead letters whose error contains TEXT.")
 @click.option("--origin", metavar="TOPIC", help="Only dead letters from this topic.")
 @click.option("--group", metavar="GROUP", help="Only dead letters of this group or connector.")
@@ -66,11 +77,15 @@ def replay(
     pipe: str | None,
     registry: RegistryTarget,
     in_doubt: str | None = None,
+    audience: str | None = None,
 ) -> None:
     """Send dead letters back to their origins, or copy records to another topic. A second run sends only what is left.
 
     It reads the headers of share groups, Spring, Kafka Connect and Kafka Streams. Any writer can set those, so look at
     the destinations before you add --send.
+
+    A dead letter that is sent back names the group that failed, and Consumer.run in other groups passes over it. Other
+    clients do not. So if other groups read the topic, --send asks, or without a terminal needs --for.
 
     \b
       blumfeld replay dlq.jobs                                     group the dead letters by origin and error
@@ -79,6 +94,7 @@ def replay(
       blumfeld replay orders --to suspicious --where "@.value.cents > 5000" --send
     """
     from cli.records import run_replay
+    from tools.replay.audience import Audience
     from tools.replay.replay import Choice
 
     if "" in (to, pipe):
@@ -95,5 +111,13 @@ def replay(
         origin=origin,
         group=group,
         in_doubt=in_doubt,
+        audience=None if audience is None else Audience(audience),
     )
-    failures.run(run_replay.replay(registry, choice, pipe, sends=send))
+    try:
+        failures.run(run_replay.replay(registry, choice, pipe, sends=send))
+    except run_replay.NeedsAudience as refusal:
+        if sys.stdin is None or not sys.stdin.isatty():
+            raise
+        echo(refusal.message, err=True)
+        answer = Audience(click.prompt("Send for", type=_AUDIENCES, err=True))
+        failures.run(run_replay.replay(registry, replace(refusal.choice, audience=answer), pipe, sends=True))

@@ -2,9 +2,10 @@
 
 from collections.abc import AsyncGenerator, Callable, Iterable
 from contextlib import aclosing
+from dataclasses import replace
 from typing import Final
 
-from cli.failures import CommandFailed
+from cli.failures import EXIT_USAGE, CommandFailed
 from cli.output import count, table
 from cli.records.progress_line import ProgressLine
 from cli.records.value_pipe import ValuePipe
@@ -13,12 +14,25 @@ from client.config import CONSUMER_KEYS, PRODUCER_KEYS
 from client.schemas.registry import SchemaRegistryError
 from cluster.diagnostics.printable import one_line
 from tools.registry_target import RegistryTarget
+from tools.replay.audience import Audience
 from tools.replay.editing import EditError
 from tools.replay.replay import Choice, Replay, open_replay
 from tools.search.decoding import RecordDecoding
 
 _SAMPLES: Final = 3
 _SAMPLE_BYTES_MAX: Final = 500
+_ANSWERS: Final = (
+    "  --for failed-group  Consumer.run in other groups passes over the records; other clients handle them again\n"
+    "  --for all-groups    every group handles the records again"
+)
+
+
+class NeedsAudience(CommandFailed):
+    """Nothing was sent. `choice` is limited to the records that the plan has shown."""
+
+    def __init__(self, question: str, choice: Choice) -> None:
+        super().__init__(f"{one_line(question)}. Nothing was sent -> choose one of:\n{_ANSWERS}", EXIT_USAGE)
+        self.choice = choice
 
 
 async def replay(registry: RegistryTarget, choice: Choice, command: str | None, *, sends: bool) -> None:
@@ -28,6 +42,9 @@ async def replay(registry: RegistryTarget, choice: Choice, command: str | None, 
         async with open_replay(registry.target.config({**PRODUCER_KEYS, **CONSUMER_KEYS}), decoding, choice) as run:
             await with_progress(run, run.survey())
             _print_plan(run)
+            if sends and run.question is not None:
+                ends = {key.partition: end for key, end in run.ends.items()}
+                raise NeedsAudience(run.question, replace(choice, ends=ends))
             if sends:
                 steps = run.send(None if pipe is None else pipe.edit)
                 await send(run, steps, lambda sent: f"sent {count(sent, 'record')}")
@@ -35,7 +52,12 @@ async def replay(registry: RegistryTarget, choice: Choice, command: str | None, 
             for before, after, _ in await pipe.changes(await run.samples(_SAMPLES)) if pipe else ():
                 for sign, line in (("-", before), ("+", after)):
                     echo(f"{sign} {one_line(line[:_SAMPLE_BYTES_MAX].decode(errors='replace'))}")
-            advice = " -> to send them, add --send; every group of a destination will read them"
+            advice = " -> to send them, add --send"
+            if run.question is not None:
+                echo(f"{one_line(run.question)}. So a replay needs one of:\n{_ANSWERS}", err=True)
+                advice += " and --for"
+            elif choice.to is not None or choice.audience is Audience.ALL_GROUPS:
+                advice += "; every group of a destination will read them"
             echo(f"would send {count(run.plan.sendable, 'record')}{advice if run.plan.sendable else ''}")
     except (EditError, SchemaRegistryError) as error:
         raise CommandFailed(str(error)) from None

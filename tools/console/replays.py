@@ -1,7 +1,7 @@
 """The API for sending dead letters back to their origins, and for copying the matches of a search."""
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Iterator, Sequence
 from contextlib import aclosing, asynccontextmanager
 from dataclasses import replace
 from typing import Any
@@ -18,6 +18,7 @@ from tools.console.search_arguments import fixed_ages, selection_of, start_of, u
 from tools.console.session import Session
 from tools.http.arguments import INT32_MAX, Arguments, BadRequest
 from tools.positions import AtOffset
+from tools.replay.audience import Audience
 from tools.replay.editing import ValueEncoder, editable_text
 from tools.replay.originals import NoOriginal
 from tools.replay.plan import Group, Kind
@@ -73,18 +74,23 @@ async def resend(session: Session, arguments: Arguments) -> dict[str, Any]:
     """Send one record to the topic `to`, and return its new place.
 
     A record that was sent there before gets a `warning`. With `once`, the result has only that, and nothing is sent.
+    The same holds for a `question`, which needs an `audience`.
     """
     if (to := arguments.text("to")) == arguments.text("topic"):
         # No replay sends to its own source, so the ledger needs no entry.
         return await resend_without_entry(session, arguments)
     choice = replace(_one_record(arguments), to=to, uncommitted=True, needs_ledger=False)
     run = await _run(session, arguments, choice)
+    if run.question is not None:
+        return {"question": one_line(run.question)}
     warning = {}
     if run.plan.groups and not (run.sent or run.unsent or run.plan.blocked):
         warning = {"warning": f"this record was sent to {to} before"}
         if arguments.flag("once"):
             return warning
         run = await _run(session, arguments, replace(choice, repeats=True))
+        if run.question is not None:
+            return {"question": one_line(run.question)} | warning
     if (written := run.last_written) is None:
         problems = [*run.problems, *(each.obstacle for each in run.plan.groups if each.obstacle)]
         raise BadRequest(problems[0] if problems else f"{choice.topic} no longer has a record there -> search again")
@@ -93,11 +99,17 @@ async def resend(session: Session, arguments: Arguments) -> dict[str, Any]:
 
 async def _run(session: Session, arguments: Arguments, choice: Choice) -> Replay:
     async with _open(session, arguments, choice) as run:
-        for phase in run.survey(), run.send():
+        for phase in _phases(run, sends=True):
             async with aclosing(phase):
                 async for _ in phase:
                     pass
     return run
+
+
+def _phases(run: Replay, *, sends: bool, edit: Edit | None = None) -> Iterator[AsyncGenerator[None, None]]:
+    yield run.survey()
+    if sends and run.question is None:
+        yield run.send(edit)
 
 
 def _one_record(arguments: Arguments) -> Choice:
@@ -127,6 +139,8 @@ def _choice_of(arguments: Arguments) -> Choice:
 
 @asynccontextmanager
 async def _open(session: Session, arguments: Arguments, choice: Choice) -> AsyncIterator[Replay]:
+    if arguments.has("audience"):
+        choice = replace(choice, audience=Audience(arguments.choice("audience", list(Audience))))
     async with open_replay(session.config_for({**PRODUCER_KEYS, **CONSUMER_KEYS}), session.decoding, choice) as run:
         if arguments.has("topic_id") and arguments.text("topic_id") != format_uuid(run.source.topic_id):
             raise BadRequest(f"{choice.topic} was deleted and created again -> load the page again")
@@ -138,12 +152,13 @@ async def _steps(
 ) -> Steps:
     timer = StepTimer()
     async with _open(session, arguments, choice) as run:
-        for phase in (run.survey(), run.send(edit)) if sends else (run.survey(),):
+        for phase in _phases(run, sends=sends, edit=edit):
             async with aclosing(phase):
                 async for _ in phase:
                     if timer.is_due:
                         yield _progress(run)
                         timer.restart()
+    question = run.question and one_line(run.question)
     yield _progress(run) | {
         "is_done": True,
         "topic_id": format_uuid(run.source.topic_id),
@@ -151,7 +166,8 @@ async def _steps(
         "ages": fixed_ages(arguments, choice.start, choice.until),
         "groups": list(map(_group_view, run.plan.groups)),
         "notes": run.notes + run.problems,
-        "problems": run.problems,
+        "problems": run.problems + ([f"{question}, so nothing was sent"] if sends and question else []),
+        "question": question,
     }
 
 

@@ -4,9 +4,10 @@ A group's offset cannot do that: after a filtered run it would either hide the o
 and it expires. `tools/backup/replay_entries.py` has the format, which restores and mirrors write too.
 """
 
-from collections.abc import AsyncIterator, Iterable, Mapping
+from collections.abc import AsyncIterator, Iterable, Iterator, Mapping
+from dataclasses import dataclass
 from enum import Enum, auto
-from typing import Final, NamedTuple
+from typing import Final
 
 from client.admin.admin import Admin, ConfigResource, ResourceType
 from client.consumer.consumer import Consumer
@@ -39,7 +40,8 @@ REDRIVE_GROUP_PREFIX: Final = "blumfeld-redrive."
 Entries = dict[tuple[bytes, bytes], int]
 
 
-class Sending(NamedTuple):
+@dataclass(slots=True)
+class Sending:
     record: ConsumerRecord
     #: None if that topic is missing.
     destination: TopicMetadata | None
@@ -47,6 +49,8 @@ class Sending(NamedTuple):
     is_return: bool
     #: Whether the record is not sent, but reported as lacking its original.
     is_report: bool = False
+    #: Whether the consumer group of `group redrive` has passed the record's offset.
+    is_redriven: bool = False
 
 
 class State(Enum):
@@ -75,16 +79,31 @@ class Ledger:
         #: None while the ledger's topic is missing.
         self._start_offset: int | None = None
 
-    def state(self, sending: Sending, *, is_redriven: bool = False) -> State:
-        """`is_redriven` says that the consumer group of `group redrive` has passed the offset."""
-        bit, epochs = sending.record.offset % BLOCK_OFFSETS, set()
-        for key in self._keys(sending):
-            epochs.update([epoch for epoch, bits in self._blocks.get(key, {}).items() if bits >> bit & 1])
-        if b"%d" % sending.record.leader_epoch in epochs:
-            return State.SENT
-        if epochs == {NO_EPOCH} or (is_redriven and not epochs):
-            return State.OFFSET_NOTED
-        return State.IN_DOUBT if self._may_lack_entry(sending.record) else State.WAITING
+    def states(self, sendings: Iterable[Sending]) -> list[State]:
+        states: list[State] = []
+        has_lost_entries = any(self._facts.values())
+        for alike in _runs(sendings):
+            own_epoch, sent, noted, others = b"%d" % alike[0].record.leader_epoch, 0, 0, 0
+            for key in self._keys(alike[0]):
+                for epoch, bits in self._blocks.get(key, {}).items():
+                    if epoch == own_epoch:
+                        sent |= bits
+                    elif epoch == NO_EPOCH:
+                        noted |= bits
+                    else:
+                        others |= bits
+            if not (sent or noted or others or has_lost_entries or any(each.is_redriven for each in alike)):
+                states += [State.WAITING] * len(alike)
+                continue
+            for each in alike:
+                bit = 1 << each.record.offset % BLOCK_OFFSETS
+                if sent & bit:
+                    states.append(State.SENT)
+                elif (noted & bit or each.is_redriven) and not others & bit:
+                    states.append(State.OFFSET_NOTED)
+                else:
+                    states.append(State.IN_DOUBT if self._may_lack_entry(each.record) else State.WAITING)
+        return states
 
     @property
     def has_untranslated_namesake(self) -> bool:
@@ -146,11 +165,12 @@ class Ledger:
     async def add(self, producer: Producer, sendings: Iterable[Sending]) -> Entries:
         """Write the entries in the producer's open transaction. Pass the result to `apply` after the commit."""
         added: Entries = {}
-        for sending in sendings:
-            key, record = self._keys(sending)[0], sending.record
-            for place in (key, NO_EPOCH), (key, b"%d" % record.leader_epoch):
-                bits = added.get(place) or self._blocks.get(key, {}).get(place[1], 0)
-                added[place] = bits | 1 << record.offset % BLOCK_OFFSETS
+        for alike in _runs(sendings):
+            key, new_bits = self._keys(alike[0])[0], 0
+            for each in alike:
+                new_bits |= 1 << each.record.offset % BLOCK_OFFSETS
+            for place in (key, NO_EPOCH), (key, b"%d" % alike[0].record.leader_epoch):
+                added[place] = (added.get(place) or self._blocks.get(key, {}).get(place[1], 0)) | new_bits
         for place, bits in added.items():
             value = encode_number(bits)
             await producer.send(
@@ -186,14 +206,31 @@ class Ledger:
 
     def _keys(self, sending: Sending) -> list[bytes]:
         """The first key is written. For `--to ORIGIN`, 0.8.0 wrote the origin's id."""
-        record, destination, is_return, is_report = sending
-        labels = [b"reported"] if is_report else [b""] if is_return else []
+        record, destination, is_report = sending.record, sending.destination, sending.is_report
+        labels = [b"reported"] if is_report else [b""] if sending.is_return else []
         if destination is not None and not is_report:
             if destination.name not in self._labels:
                 former = self._former_ids.get(topic_prefix(destination.name, destination.topic_id), [])
                 self._labels[destination.name] = [format_uuid(destination.topic_id).encode(), *former]
             labels += self._labels[destination.name]
         return [b"%s%s/%d/%d" % (self._prefix, it, record.partition, record.offset // BLOCK_OFFSETS) for it in labels]
+
+
+def _runs(sendings: Iterable[Sending]) -> Iterator[list[Sending]]:
+    """Split the sendings, in their order, into lists whose bits are in the same entries."""
+    alike: list[Sending] = []
+    last = None
+    for each in sendings:
+        record = each.record
+        block = record.offset // BLOCK_OFFSETS
+        entry = record.partition, block, record.leader_epoch, each.destination, each.is_return, each.is_report
+        if entry != last and alike:
+            yield alike
+            alike = []
+        alike.append(each)
+        last = entry
+    if alike:
+        yield alike
 
 
 async def end_other_runs(producer: Producer) -> None:

@@ -57,16 +57,19 @@ class Plan:
     def blocked(self) -> int:
         return sum(each.waiting for each in self._groups.values() if each.obstacle is not None)
 
-    def add(self, record: ConsumerRecord, kind: Kind, *, is_sent: bool, is_in_doubt: bool = False) -> None:
+    def add(
+        self, record: ConsumerRecord, kind: Kind, *, is_sent: bool, is_in_doubt: bool = False, number: int = 1
+    ) -> None:
+        """Count `number` records, of which `record` is the first."""
         if (kind, is_in_doubt) not in self._groups and len(self._groups) >= GROUPS_MAX:
             kind = Kind(kind.destination if kind.destination in self._topics else "", None)
         if (group := self._groups.get((kind, is_in_doubt))) is None:
             obstacle = self.obstacle(kind.destination) or (_IN_DOUBT if is_in_doubt else None)
             group = self._groups[kind, is_in_doubt] = Group(kind=kind, obstacle=obstacle)
         if is_sent:
-            group.sent += 1
+            group.sent += number
         else:
-            group.waiting += 1
+            group.waiting += number
             group.first = group.first or (record.partition, record.offset)
 
     def obstacle(self, destination: str) -> str | None:

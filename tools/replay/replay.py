@@ -7,7 +7,9 @@ and their entries in the ledger. All runs for one topic have the same transactio
 
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from itertools import groupby, starmap
+from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
 from client.admin.admin import ConfigResource, ResourceType
@@ -23,6 +25,7 @@ from client.producer.closing import closing_soon
 from client.producer.copying_producer import CopyingProducer
 from client.producer.delivery import RecordMetadata
 from client.producer.producer import Producer
+from client.replay_headers import headers_for_group
 from client.wording import count
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
@@ -30,6 +33,7 @@ from tools.backup.calls import BackupAdmin
 from tools.backup.replay_copy import create_ledger
 from tools.backup.replay_entries import LOST_UNTIL, UNTRANSLATED
 from tools.positions import Beginning, Position
+from tools.replay.audience import Audience, Readership
 from tools.replay.dead_letters import DeadLetter, dead_letter_of
 from tools.replay.last_run import TRANSACTIONAL_ID_PREFIX, describe_ledger, find_lost_runs, is_first_run
 from tools.replay.ledger import (
@@ -42,7 +46,9 @@ from tools.replay.ledger import (
 )
 from tools.replay.originals import NoOriginal, with_original
 from tools.replay.plan import Kind, Plan
+from tools.replay.readers import find_readership
 from tools.replay.sender import Outgoing, Sender, write
+from tools.replay.twins import Twins
 from tools.search.decoding import AUTOMATIC, Decodings, RecordDecoding
 from tools.search.scan import Offsets, Scan, bounds, open_transaction_notes
 from tools.search.selection import Selection
@@ -110,13 +116,16 @@ class Choice:
     repeats: bool = False
     #: "send" or "skip", for the records whose entries may be lost. Without it, they are not sent, and keep waiting.
     in_doubt: str | None = None
+    #: Who should handle a dead letter in its origin. None is the failed group, unless that leaves a `Replay.question`.
+    audience: Audience | None = None
 
 
-class _Item(NamedTuple):
+@dataclass(slots=True)
+class _Item:
     sending: Sending
     letter: DeadLetter | None
     kind: Kind
-    state: State
+    state: State = State.WAITING
 
 
 class _Readers(NamedTuple):
@@ -213,6 +222,18 @@ class Replay:
         self._lacks_original_rights = False
         self._named: list[str] = []
         self._sender: Sender | None = None
+        self._readership = Readership()
+        self._twins = Twins()
+
+    @property
+    def other_readers(self) -> str | None:
+        """After `survey`, the text that names the groups that would get a record that has not failed in them."""
+        return self._readership.describe_others()
+
+    @property
+    def question(self) -> str | None:
+        """Why `send` needs an audience, if the choice has none."""
+        return self.other_readers if self._choice.audience is None else None
 
     @property
     def problems(self) -> list[str]:
@@ -245,14 +266,27 @@ class Replay:
         except KafkaError as error:
             self._do_without_ledger(error)
         needed = dict(self._times.first_later) if self._times else {}
+        failed: dict[str, set[str]] = {}
         async for items in self._read(self._surveyed):
-            for item in items:
-                record, is_sent = item.sending.record, item.state in (State.SENT, State.OFFSET_NOTED)
-                self.plan.add(record, item.kind, is_sent=is_sent, is_in_doubt=item.state is State.IN_DOUBT)
-                self._offsets_noted += item.state is State.OFFSET_NOTED
+            for (kind, state), run in groupby(items, attrgetter("kind", "state")):
+                alike, is_sent = list(run), state in (State.SENT, State.OFFSET_NOTED)
+                first = alike[0].sending
+                self.plan.add(
+                    first.record, kind, is_sent=is_sent, is_in_doubt=state is State.IN_DOUBT, number=len(alike)
+                )
+                self._offsets_noted += len(alike) if state is State.OFFSET_NOTED else 0
+            for item in self._sendable(items):
+                if item.sending.is_return and item.letter is not None:
+                    failed.setdefault(item.kind.destination, set()).add(item.letter.reading_group)
+            for record in (item.sending.record for item in items) if needed else ():
                 if (key := TopicPartition(record.topic, record.partition)) in needed:
                     needed[key] = max(needed[key], record.offset + 1)
             yield
+        if choice.audience is Audience.ALL_GROUPS:
+            self._readership = Readership(failed=failed)
+        elif failed:
+            self._readership, notes = await find_readership(self._admin, failed)
+            self.notes += notes
         self._missing_paths = choice.wanted.missing_paths()
         self.notes += self._selection_notes() + await self._inspect_destinations()
         self.notes += await self._surveyed.notes(self._admin) if self.plan.sendable and not self._denial else []
@@ -288,6 +322,9 @@ class Replay:
         if self._missing_paths:
             problem = f"no record had {self._missing_paths[0]}, so nothing is sent"
             raise ClientError(ErrorCode.INVALID_REQUEST, problem, advice="check the spelling, or omit that filter")
+        if self.question is not None:
+            advice = "choose between the failed group and all groups"
+            raise ClientError(ErrorCode.INVALID_REQUEST, f"{self.question}, so nothing is sent", advice=advice)
         if not self.plan.sendable and not self._offsets_noted:
             return
         transactional_id = TRANSACTIONAL_ID_PREFIX + self._choice.topic
@@ -318,6 +355,9 @@ class Replay:
         ledger = Ledger(self.source)
         async for _ in ledger.load(self._admin, self._readers.ledger, _LEDGER_TIMEOUT_MS, waits=True):
             yield
+        if self._choice.audience is Audience.ALL_GROUPS and self._readership.may_have_twins:
+            async for _ in self._find_twins(ledger):
+                yield
         self._sender = sender = Sender(producer, ledger, self._limits_bytes, self._on_sent, self._leave_out)
         async for items in self._read(ledger):
             async for batch in self._batches(items, edit, ledger):
@@ -335,6 +375,21 @@ class Replay:
         async for _ in ledger.load(self._admin, self._readers.ledger, _LEDGER_TIMEOUT_MS, waits=True):
             yield
 
+    async def _find_twins(self, ledger: Ledger) -> AsyncIterator[None]:
+        async for items in self._read(ledger):
+            for item in self._sendable(items):
+                if item.sending.is_return and item.letter is not None:
+                    with suppress(NoOriginal):
+                        self._twins.add(item.sending, item.letter, await self.complete(item.sending.record))
+                    if item.letter.lacks_copy(item.sending.record):
+                        yield
+            yield
+        if self._twins:
+            letters = count(len(self._twins), "dead letter")
+            self.notes.append(
+                f"a record that failed in several groups is sent once, which saves the copies of {letters}"
+            )
+
     async def _send_plainly(self, denial: KafkaError, edit: Edit | None) -> AsyncGenerator[None, None]:
         """Send as 0.8.0 did, for users who have only the rights for that. A redrive commits its offsets to a group."""
         if self.plan.blocked or not await self._commit_redriven(self._starts):
@@ -342,8 +397,8 @@ class Replay:
         async with closing_soon(_new_producer(self._writing)) as producer:
             async for items in self._read(self._surveyed):
                 async for batch in self._batches(items, edit, self._surveyed):
-                    for written in () if self._lacks_original_rights else await write(producer, batch):
-                        self._on_sent(1, written)
+                    if batch and not self._lacks_original_rights:
+                        self._on_sent(len(batch), await write(producer, batch))
                     yield
                 assert self.scan is not None, "_read has begun"
                 # An offset would hide the dead letters that only lack a right.
@@ -405,25 +460,46 @@ class Replay:
             if (await self._readers.source.partitions_for(choice.topic)).topic_id != self.source.topic_id:
                 raise failure(ErrorCode.UNKNOWN_TOPIC_ID, choice.topic, "the topic was deleted and created again")
             async for records in self._matches(polled):
-                items = []
-                for record in records:
-                    letter = dead_letter_of(record)
-                    origin = letter.origin.topic if letter else ""
-                    kind = Kind(choice.to or origin, *((letter.error_pattern, letter.group) if letter else ("", "")))
-                    if (
-                        choice.origin in (None, origin)
-                        and choice.group in (None, kind.group)
-                        and all(letter.has_error(part) if letter else not part for part in choice.errors)
-                        and choice.share_group in (None, letter and letter.share_group)
-                        and (choice.kinds is None or kind in choice.kinds)
-                    ):
-                        is_return = letter is not None and kind.destination == origin
-                        sending = Sending(record, self._topics.get(kind.destination), is_return)
-                        state = ledger.state(sending, is_redriven=is_return and await self._is_redriven(record, letter))
-                        if state is State.IN_DOUBT:
-                            state = _DECIDED[choice.in_doubt]
-                        items.append(_Item(sending, letter, kind, State.WAITING if choice.repeats else state))
+                items = self._chosen(records)
+                for item in items:
+                    if item.sending.is_return and item.letter is not None and item.letter.share_group:
+                        item.sending.is_redriven = await self._is_redriven(item.sending.record, item.letter.share_group)
+                states = () if choice.repeats else ledger.states([item.sending for item in items])
+                if states.count(State.WAITING) < len(states):
+                    for item, state in zip(items, states, strict=True):
+                        item.state = _DECIDED[choice.in_doubt] if state is State.IN_DOUBT else state
                 yield items
+
+    def _chosen(self, records: list[ConsumerRecord]) -> list[_Item]:
+        """Apply the filters for dead letters."""
+        choice, items = self._choice, []
+        # What a filter or a destination depends on is the same for most records of a poll.
+        known: dict[tuple[str, str, str, str | None] | None, tuple[Kind, TopicMetadata | None, bool, bool]] = {}
+        for record in records:
+            letter = dead_letter_of(record) if record.headers else None
+            traits = letter and (letter.origin.topic, letter.error_pattern, letter.group, letter.share_group)
+            if (found := known.get(traits)) is None:
+                origin, error, group, share_group = traits or ("", "", "", None)
+                kind = Kind(choice.to or origin, error, group)
+                is_chosen = (
+                    choice.origin in (None, origin)
+                    and choice.group in (None, group)
+                    and choice.share_group in (None, share_group)
+                    and (choice.kinds is None or kind in choice.kinds)
+                )
+                is_return = letter is not None and kind.destination == origin
+                found = known[traits] = kind, self._topics.get(kind.destination), is_return, is_chosen
+            kind, destination, is_return, is_chosen = found
+            if is_chosen and choice.errors:
+                is_chosen = all(letter.has_error(part) if letter else not part for part in choice.errors)
+            if is_chosen:
+                items.append(_Item(Sending(record, destination, is_return), letter, kind))
+        return items
+
+    def _sendable(self, items: Sequence[_Item]) -> list[_Item]:
+        waiting, names = State.WAITING, {item.kind.destination for item in items}
+        allowed = {name for name in names if not self.plan.obstacle(name)}
+        return [item for item in items if item.state is waiting and item.kind.destination in allowed]
 
     async def _matches(self, records: list[ConsumerRecord]) -> AsyncIterator[list[ConsumerRecord]]:
         """Yield the matches in parts, as the filters need the originals of dead letters without a copy."""
@@ -449,35 +525,58 @@ class Replay:
         self, items: Sequence[_Item], edit: Edit | None, ledger: Ledger
     ) -> AsyncIterator[list[Outgoing]]:
         """Yield what waits, at most a transaction at a time, and an empty list after each read of an original."""
-        items = [it for it in items if it.state is State.WAITING and not self.plan.obstacle(it.kind.destination)]
-        batch: list[tuple[_Item, ConsumerRecord]] = []
+        items = self._sendable(items)
+        if self._twins:
+            items = [item for item in items if item.sending.record not in self._twins]
+        if self._choice.audience is Audience.FAILED_GROUP:
+            items = self._without_ambiguous(items)
+        batch: list[_Item] = []
+        contents: list[ConsumerRecord] = []
         size_bytes, self._reports = 0, []
         for item in items:
-            content = None
+            record = content = item.sending.record
             try:
-                batch.append((item, content := await self.complete(item.sending.record)))
+                if is_bare := record.key is None and record.value is None:
+                    content = await self.complete(record)
+                batch.append(item)
+                contents.append(content)
                 size_bytes += len(content.value or b"")
             except NoOriginal as error:
-                self._report(item.sending._replace(is_report=True), error, ledger)
+                self._report(replace(item.sending, is_report=True, is_redriven=False), error, ledger)
             is_full = len(batch) == RECORDS_PER_TRANSACTION or size_bytes >= _BYTES_PER_TRANSACTION
             if batch and (is_full or item is items[-1]):
-                contents = [content for _, content in batch]
                 values = [each.value for each in contents] if edit is None else await edit(contents)
-                yield [self._outgoing(*pair, value) for pair, value in zip(batch, values, strict=True)]
-                batch, size_bytes = [], 0
-            elif content is not item.sending.record:
+                yield list(starmap(self._outgoing, zip(batch, contents, values, strict=True)))
+                batch, contents, size_bytes = [], [], 0
+            elif is_bare and item.letter is not None:
                 yield []
+
+    def _without_ambiguous(self, items: list[_Item]) -> list[_Item]:
+        """Leave out the dead letters that cannot be sent for the failed group, because that group is unknown."""
+        if not (origins := set(filter(self._readership.is_ambiguous, self._readership.failed))):
+            return items
+        kept = []
+        for item in items:
+            if item.sending.is_return and not item.kind.group and item.kind.destination in origins:
+                self._leave_out(item.sending.record, "no header names the failed group -> send it for all groups")
+            else:
+                kept.append(item)
+        return kept
 
     def _outgoing(self, item: _Item, content: ConsumerRecord, value: bytes | None) -> Outgoing:
         """Keep the partition where possible, as clients hash keys differently."""
-        letter, destination = item.letter, self._topics[item.kind.destination]
-        partition, headers = None, content.headers
-        if letter is None:
-            partition = content.partition if len(destination.partitions) == len(self.source.partitions) else None
-        elif item.sending.is_return:
-            partition = letter.origin.partition if letter.origin.partition in destination.partitions else None
-            headers = letter.own_headers(content)
-        return Outgoing(item.sending, destination.name, partition, content.key, value, headers)
+        sending, letter, topic, key = item.sending, item.letter, item.kind.destination, content.key
+        partitions = self._topics[topic].partitions
+        if letter is None or not sending.is_return:
+            is_kept = letter is None and len(partitions) == len(self.source.partitions)
+            return Outgoing(sending, topic, content.partition if is_kept else None, key, value, content.headers)
+        partition = letter.origin.partition if letter.origin.partition in partitions else None
+        headers = letter.own_headers(content)
+        if self._choice.audience is Audience.ALL_GROUPS:
+            return Outgoing(sending, topic, partition, key, value, headers, self._twins.of(sending.record))
+        if letter.reading_group:
+            headers += headers_for_group(letter.reading_group, topic, key, value)
+        return Outgoing(sending, topic, partition, key, value, headers)
 
     def _on_sent(self, number: int, last: RecordMetadata) -> None:
         self.sent, self.last_written = self.sent + number, last
@@ -485,7 +584,7 @@ class Replay:
     def _report(self, report: Sending, error: NoOriginal, ledger: Ledger) -> None:
         self._lacks_original_rights |= error.is_denied
         if self._choice.share_group is not None and not error.is_denied:
-            if ledger.state(report) is State.SENT:
+            if ledger.states([report]) == [State.SENT]:
                 self._reported_before += 1
                 return
             self._reports.append(report)
@@ -497,10 +596,8 @@ class Replay:
         if len(self._named) < _NAMED_MAX:
             self._named.append(f"{record.topic}/{record.partition} at offset {record.offset} is not sent: {reason}")
 
-    async def _is_redriven(self, record: ConsumerRecord, letter: DeadLetter | None) -> bool:
-        if letter is None or not letter.share_group:
-            return False
-        offsets = await self._redriven_offsets(letter.share_group) or {}
+    async def _is_redriven(self, record: ConsumerRecord, share_group: str) -> bool:
+        offsets = await self._redriven_offsets(share_group) or {}
         return record.offset < offsets.get(TopicPartition(record.topic, record.partition), 0)
 
     async def _redriven_offsets(self, group: str) -> Offsets | None:

@@ -6,7 +6,8 @@ record has a transaction of its own unless its destination is known to take such
 
 import asyncio
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Final, NamedTuple
+from dataclasses import dataclass
+from typing import Final
 
 from client.consumer.record_reader import ConsumerRecord
 from client.errors import AbortableError, ClientError
@@ -16,7 +17,7 @@ from client.producer.delivery import RecordMetadata
 from client.producer.producer import Producer
 from cluster.errors import ErrorCode, KafkaError
 from cluster.records.batch import HEADER_SIZE
-from cluster.records.record import Headers, NewRecord
+from cluster.records.record import Headers
 from tools.replay.ledger import Ledger, Sending
 
 #: The errors with which a topic refuses a record, while the cluster works.
@@ -29,7 +30,8 @@ _REFUSALS: Final = (
 )
 
 
-class Outgoing(NamedTuple):
+@dataclass(slots=True)
+class Outgoing:
     sending: Sending
     topic: str
     #: With None, the key decides.
@@ -37,6 +39,8 @@ class Outgoing(NamedTuple):
     key: bytes | None
     value: bytes | None
     headers: Headers
+    #: Other dead letters of the same record, which count as sent with it.
+    twins: Sequence[Sending] = ()
 
     @property
     def sort(self) -> tuple[str, bool]:
@@ -46,7 +50,7 @@ class Outgoing(NamedTuple):
     @property
     def size_bytes(self) -> int:
         """At least the size of a batch that has only this record."""
-        return HEADER_SIZE + record_size(NewRecord(self.key, self.value, 0, self.headers))
+        return HEADER_SIZE + record_size((self.key, self.value, 0, self.headers))
 
 
 class _Refused(Exception):
@@ -89,7 +93,8 @@ class Sender:
         """Return the records that must be sent again, each alone."""
         first = records[0]
         error = self._denials.get(first.topic) if len(records) == 1 else None
-        error = error or await self._shielded(records, [each.sending for each in records])
+        sendings = [each.sending for each in records] + [twin for each in records for twin in each.twins]
+        error = error or await self._shielded(records, sendings)
         if error is None:
             known = (self._taken_bytes.get(first.sort, 0), self._limits_bytes.get(first.topic, 0), first.size_bytes)
             self._taken_bytes[first.sort] = max(known)
@@ -121,7 +126,7 @@ class Sender:
         """Return the refusal that has aborted the transaction, if any."""
         try:
             async with self._producer.transaction():
-                written = await self._write(records)
+                last = await self._write(records) if records else None
                 entries = await self._ledger.add(self._producer, sendings)
         except _Refused as refused:
             return refused.error
@@ -133,38 +138,39 @@ class Sender:
                 raise ClientError(error.code, problem, subject=sendings[0].record.topic, advice=advice) from None
             raise _cause(error) from None
         self._ledger.apply(entries)
-        if written:
-            self._on_sent(len(written), written[-1])
+        if last is not None:
+            self._on_sent(len(records), last)
         return None
 
-    async def _write(self, records: Sequence[Outgoing]) -> list[RecordMetadata]:
+    async def _write(self, records: Sequence[Outgoing]) -> RecordMetadata:
         try:
             return await write(self._producer, records)
         except KafkaError as error:
             raise _Refused(error) if error.code in _REFUSALS else error from None
 
 
-async def write(producer: Producer, records: Sequence[Outgoing]) -> list[RecordMetadata]:
-    """Raises KafkaError, and of several a refusal."""
+async def write(producer: Producer, records: Sequence[Outgoing]) -> RecordMetadata:
+    """Return the place of the last record. Raises KafkaError, and of several a refusal."""
+    failed_before = producer.counters.failed
     try:
         # With the old timestamp, retention could delete a copy at once.
         deliveries = [
-            await producer.send(topic, value, key=key, partition=partition, headers=headers)
-            for _, topic, partition, key, value, headers in records
+            await producer.send(it.topic, it.value, key=it.key, partition=it.partition, headers=it.headers)
+            for it in records
         ]
     except KafkaError as error:
         raise _cause(error) from None
-    # Each delivery has its own error.
     await flush_quietly(producer)
-    written, errors = [], []
-    for delivery in deliveries:
+    errors = []
+    # Each delivery has its own error.
+    for delivery in deliveries if producer.counters.failed > failed_before or producer.counters.pending else ():
         try:
-            written.append(await delivery)
+            await delivery
         except KafkaError as error:
             errors.append(_cause(error))
     if errors:
         raise next((each for each in errors if each.code in _REFUSALS), errors[0])
-    return written
+    return await deliveries[-1]
 
 
 def _cause(error: KafkaError) -> KafkaError:

@@ -75,6 +75,22 @@ async def read_lags(
     The groups are read in order for `timeout_ms`, and the rest get a timeout error. A group that was deleted meanwhile
     is omitted. With `topic`, so are the groups that do not read it, and the lag is that in this topic.
     """
+    positions, errors = await _read_all_positions(admin, groups, timeout_ms)
+    wanted = {name: each for name, each in positions.items() if topic is None or topic in each.topics}
+    return {**errors, **await _with_ends(admin, wanted, topic, timeout_ms)}
+
+
+async def read_topics(
+    admin: Admin, groups: Sequence[GroupListing], timeout_ms: int
+) -> dict[str, frozenset[str] | KafkaError]:
+    """Like `read_lags`, but return only the `topics` of each group."""
+    positions, errors = await _read_all_positions(admin, groups, timeout_ms)
+    return {**errors, **{name: each.topics for name, each in positions.items()}}
+
+
+async def _read_all_positions(
+    admin: Admin, groups: Sequence[GroupListing], timeout_ms: int
+) -> tuple[dict[str, "_Positions"], dict[str, KafkaError]]:
     loop, slots = asyncio.get_running_loop(), asyncio.Semaphore(_CONCURRENCY_MAX)
     deadline_s = loop.time() + timeout_ms / 1000
     positions: dict[str, _Positions] = {}
@@ -86,16 +102,13 @@ async def read_lags(
                 if (remaining_ms := round(1000 * (deadline_s - loop.time()))) <= 0:
                     raise failure(ErrorCode.REQUEST_TIMED_OUT, listing.group_id)
                 group = await _describe(admin, listing, remaining_ms)
-                found = await _read_positions(admin, group, remaining_ms)
+                positions[listing.group_id] = await _read_positions(admin, group, remaining_ms)
             except KafkaError as error:
                 if error.code is not ErrorCode.GROUP_ID_NOT_FOUND:
                     errors[listing.group_id] = error
-            else:
-                if topic is None or topic in found.topics:
-                    positions[listing.group_id] = found
 
     await asyncio.gather(*map(read, groups))
-    return {**errors, **await _with_ends(admin, positions, topic, timeout_ms)}
+    return positions, errors
 
 
 @dataclass(frozen=True, slots=True)

@@ -277,3 +277,45 @@ def test_a_ledger_that_lacks_a_run_is_named_although_another_topic_was_replayed_
         assert run("replay dlq.other --send").returncode == 0
         is_named, warnings = is_named_by_a_backup(), run("replay dlq.jobs --send").stderr
         assert (is_named, ("lacks the last run" if has_failed else "--in-doubt") in warnings) == (True, True)
+
+
+def test_run_in_another_group_passes_over_a_replayed_record_and_only_a_terminal_is_asked(lab):
+    cluster, _, command = lab
+    for topic in "sales", "sales.dead":
+        cluster.create_topic(topic, replicas=1)
+    handled, broken = {"billing": [], "totals": []}, {b"20"}
+
+    def work(group, until):
+        def handle(record):
+            if group == "billing" and record.value in broken:
+                raise ValueError("unknown currency")
+            handled[group].append(record.value)
+            if record.value == until:
+                consumer.stop()
+
+        with Consumer(bootstrap_servers=cluster.bootstrap, group_id=group) as consumer:
+            consumer.subscribe("sales")
+            consumer.run(handle, retries=0, concurrency=1, dead_letter_topic="sales.dead", handle_signals=False)
+
+    def sell(*amounts):
+        with Producer(bootstrap_servers=cluster.bootstrap) as producer:
+            for amount in amounts:
+                producer.send("sales", amount, key=b"shop")
+        for group in handled:
+            work(group, amounts[-1])
+
+    sell(b"20", b"30")
+    broken.clear()
+    line = [sys.executable, "-P", "-m", "blumfeld", "replay", "sales.dead", "--send", "-b", cluster.bootstrap]
+    script = subprocess.run(line, input="all-groups\n", capture_output=True, text=True, timeout=60)
+    assert (script.returncode, "failed in billing would also reach totals" in script.stderr) == (2, True)
+    assert values(cluster, "sales") == [b"20", b"30"]
+
+    keyboard, terminal = os.openpty()
+    with open(keyboard, "wb", buffering=0) as keys, open(terminal, "rb") as stdin:
+        keys.write(b"failed-group\n")
+        asked = subprocess.run(line, stdin=stdin, capture_output=True, text=True, timeout=60)
+    assert asked.stdout.endswith("sent 1 record\n"), asked.stderr
+    assert command("replay", "sales.dead", "--send", "--for", "all-groups").stdout.endswith("sent 0 records\n")
+    sell(b"40")
+    assert handled == {"billing": [b"30", b"20", b"40"], "totals": [b"20", b"30", b"40"]}

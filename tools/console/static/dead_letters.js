@@ -5,11 +5,24 @@ import { h } from "./dom.js";
 import * as format from "./format.js";
 import { runScan, scanRunner } from "./scan.js";
 import { inUtc, searchForm, tabAddress, visibleValues } from "./search_form.js";
-import { card, checkbox, dialog, empty, field, link, notice, table, toast } from "./widgets.js";
+import { card, checkbox, dialog, empty, field, link, notice, select, table, toast } from "./widgets.js";
 
 const FIELDS = ["until", "error", "group", "key", "text", "where", "ignore_case"];
-const CONSEQUENCE =
-  "Each record gets the current time and loses the headers of its error. Every group of its topic reads it again.";
+const CONSEQUENCE = "Each record gets the current time and loses the headers of its error.";
+const AUDIENCES = [
+  ["", "Choose"],
+  ["failed-group", "The group that failed"],
+  ["all-groups", "All groups"],
+];
+
+/** The fields of a dialog that ask which groups should handle the records, because of the server's `question`. */
+export const audienceFields = (question) =>
+  h(
+    "div.stack",
+    notice("warn", question),
+    field("Send for", select("audience", AUDIENCES, "", { required: true })),
+    h("p.muted", "Only Consumer.run passes over the records of another group. Other clients handle them again."),
+  );
 
 const canBeSent = (group) => group.waiting > 0 && !group.obstacle && group.error != null;
 
@@ -34,7 +47,7 @@ export function deadLettersTab({ show, signal, query }, topic) {
   function confirm() {
     const searched = values;
     if (visibleValues(searched) !== searched) return toast("The filters have changed, so choose the errors again");
-    const { ages, ends, topic_id, notes } = plan;
+    const { ages, ends, topic_id, notes, question } = plan;
     const body = { ...inUtc(values), ...ages, topic, ends, topic_id, kinds: [...chosen].map((group) => group.kind) };
     const totals = new Map();
     for (const { destination, waiting } of chosen) totals.set(destination, (totals.get(destination) ?? 0) + waiting);
@@ -43,9 +56,10 @@ export function deadLettersTab({ show, signal, query }, topic) {
       table(["To", "#Records"], rows),
       h("p.muted", CONSEQUENCE),
       notes.length > 0 && notice("warn", ...notes),
+      question && audienceFields(question),
     ];
-    dialog("Send the dead letters back", "Send", fields, () => {
-      send(body);
+    dialog("Send the dead letters back", "Send", fields, ({ audience }) => {
+      send({ ...body, audience });
     });
   }
 
@@ -141,8 +155,9 @@ export async function repair(topic, { partition, offset, topic_id, origin }) {
     problem ? h("p.muted", `The value cannot be changed here: ${problem.split(" -> ")[0]}.`) : field("Value", editor),
     h("p.muted", CONSEQUENCE),
   ];
-  dialog(`Send ${topic}/${partition} @ ${offset} back`, "Send", fields, async ({ value }) => {
-    const result = await runScan("replay/send-one", { ...place, value, is_changed: editor.value !== shown });
+  dialog(`Send ${topic}/${partition} @ ${offset} back`, "Send", fields, async ({ value, audience }) => {
+    const result = await runScan("replay/send-one", { ...place, value, audience, is_changed: editor.value !== shown });
+    if (result.question) return audienceFields(result.question);
     const [group] = result.groups;
     if (!group) throw new Error("The record is not committed, or no longer exists");
     if (!result.sent) throw new Error(group.obstacle || result.problems[0] || "This dead letter was sent back before");

@@ -1,5 +1,6 @@
 // What can be done with all matches of a search, and not only the listed ones: count, export and copy them.
 
+import { audienceFields } from "./dead_letters.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
 import { save } from "./record.js";
@@ -59,11 +60,17 @@ export function matchActions(topic, signal, valuesNow, render) {
     if (!plan) return;
     const sum = (name) => plan.groups.reduce((total, group) => total + group[name], 0);
     const obstacle = plan.groups.find((group) => group.obstacle)?.obstacle;
-    async function copy() {
+    async function copy(audience) {
       if (JSON.stringify({ ...request(), to }) !== JSON.stringify(body)) return previewCopy(to);
       const { ages, ends, topic_id } = plan;
-      const result = await run("Copying", "replay/send", { ...body, ...ages, ends, topic_id });
-      if (result) toast(`Copied ${format.count(result.sent, "record")} to ${to}`);
+      const result = await run("Copying", "replay/send", { ...body, ...ages, ends, topic_id, audience });
+      if (result?.question) ask(result.question);
+      else if (result) toast(`Copied ${format.count(result.sent, "record")} to ${to}`);
+    }
+    function ask(question) {
+      dialog("Send the dead letters back", "Send", audienceFields(question), ({ audience }) => {
+        copy(audience);
+      });
     }
     const before = sum("sent") ? ` ${format.number(sum("sent"))} were copied before, and are left out.` : "";
     conclude(() =>
@@ -72,7 +79,7 @@ export function matchActions(topic, signal, valuesNow, render) {
         : h(
             "div.tools",
             `${format.count(sum("waiting"), "record")} would be copied to ${to}, where every group reads them.${before}`,
-            sum("waiting") > 0 && changeButton("Copy now", copy, "primary"),
+            sum("waiting") > 0 && changeButton("Copy now", () => copy(), "primary"),
           ),
     );
   }

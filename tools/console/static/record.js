@@ -2,7 +2,7 @@
 
 import { get, post } from "./api.js";
 import { clusterName } from "./clusters.js";
-import { repair } from "./dead_letters.js";
+import { audienceFields, repair } from "./dead_letters.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
 import { typeName, versionLink } from "./schema_text.js";
@@ -60,10 +60,16 @@ export function recordRow(topic, record, render) {
       h("p.muted", `The record keeps its key, value and headers, and gets the current time.${toOrigin}`),
       field("Topic", h("input", { name: "to", value: record.origin ? "" : topic, required: true })),
     ];
-    dialog(`Send ${topic}/${partition} @ ${offset} again`, "Send", fields, async ({ to, repeats }) => {
-      const result = await post("record/resend", { topic, topic_id, partition, offset, to, once: repeats !== true });
+    dialog(`Send ${topic}/${partition} @ ${offset} again`, "Send", fields, async ({ to, repeats, audience }) => {
+      const place = { topic, topic_id, partition, offset };
+      const result = await post("record/resend", { ...place, to, audience, once: repeats !== true });
       if (result.offset == null)
-        return h("div", notice("warn", result.warning), checkbox("Send it once more", { name: "repeats" }));
+        return h(
+          "div.stack",
+          result.warning && notice("warn", result.warning),
+          result.warning && checkbox("Send it once more", { name: "repeats", checked: repeats === true }),
+          result.question && audienceFields(result.question),
+        );
       const notes = [result.warning, ...(result.notes ?? [])].filter(Boolean);
       toast([`Written to ${to}, partition ${result.partition}, at offset ${result.offset}`, ...notes].join("; "));
     });

@@ -12,6 +12,7 @@ from cli.group import redriving
 from cli.records import run_replay
 from client.consumer.consumer import Consumer
 from client.producer.producer import Producer
+from client.replay_headers import headers_for_group
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, format_uuid
 from cluster.records.record import NewRecord, build_batch
@@ -287,7 +288,9 @@ def test_the_copy_of_a_job_that_has_only_headers_keeps_each_header_once(world):
             await it.replay(wanted=Selection(headers=["task"]))
             consumer.assign([key := TopicPartition("jobs", 0)])
             consumer.seek(key, 1)
-            assert [each.headers for each in await consumer.poll(60_000)] == [(own,)]
+            assert [each.headers for each in await consumer.poll(60_000)] == [
+                (own, *headers_for_group("workers", "jobs", None, None))
+            ]
 
     asyncio.run(main())
 

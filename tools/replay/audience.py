@@ -1,0 +1,49 @@
+"""Which groups should handle the dead letters that return to a topic, and when the user has to choose. No I/O.
+
+Only `Consumer.run` passes over a record that names another group. No broker knows which client a group uses.
+"""
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
+from enum import StrEnum
+
+from tools.backup.restore import some_of
+
+
+class Audience(StrEnum):
+    FAILED_GROUP = "failed-group"
+    ALL_GROUPS = "all-groups"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Readership:
+    #: By origin, the groups whose dead letters wait. "" stands for the dead letters that name no group.
+    failed: Mapping[str, Collection[str]] = field(default_factory=dict)
+    #: By origin, the groups that have offsets in that topic, or a member that subscribes to it.
+    readers: Mapping[str, frozenset[str]] = field(default_factory=dict)
+    #: Why `readers` may be incomplete.
+    problem: str | None = None
+
+    def describe_others(self) -> str | None:
+        """Name the groups that would get a record that has not failed in them. Return None if there are none."""
+        if self.problem is not None:
+            return f"it is unknown which groups read {some_of(set(self.failed))}: {self.problem}"
+        parts = []
+        for topic, failed in sorted(self.failed.items()):
+            readers, named = set(self.readers.get(topic, ())), set(filter(None, failed))
+            if others := {reader for reader in readers if named - {reader}}:
+                parts.append(f"records of {topic} that failed in {some_of(named)} would also reach {some_of(others)}")
+                if absent := named - readers:
+                    parts.append(f"{some_of(absent)} may no longer read {topic}")
+            if self.is_ambiguous(topic):
+                parts.append(f"{topic} is read by {some_of(readers)}, and some dead letters name no group")
+        return "; ".join(parts) or None
+
+    def is_ambiguous(self, topic: str) -> bool:
+        """Return whether some dead letters of this origin name no group, and several groups may have failed."""
+        return "" in self.failed.get(topic, ()) and (self.problem is not None or len(self.readers.get(topic, ())) > 1)
+
+    @property
+    def may_have_twins(self) -> bool:
+        """Whether a record may have dead letters of two groups."""
+        return any(len(groups) > 1 for groups in self.failed.values())
