@@ -84,6 +84,8 @@ if TYPE_CHECKING:
     from client.serializers import Json as Json
     from client.serializers import SerializationContext as SerializationContext
     from client.serializers import Serializer as Serializer
+    from client.settings_loader import ClientSettings as ClientSettings
+    from client.settings_loader import load_settings as load_settings
     from client.share.consumer import ShareConsumer as ShareConsumer
     from client.share.record import ShareRecord as ShareRecord
     from cluster.config.values import ConfigError as ConfigError
@@ -160,6 +162,7 @@ _MODULES = {
         "SchemaVersion",
     ),
     "client.serializers": ("Deserializer", "Json", "SerializationContext", "Serializer"),
+    "client.settings_loader": ("ClientSettings", "load_settings"),
     "client.share.consumer": ("ShareConsumer",),
     "client.share.record": ("ShareRecord",),
     "cluster.config.values": ("ConfigError",),

@@ -5,32 +5,50 @@ aliases. Validators and serializers are arbitrary code, so only reading each val
 """
 
 from collections import deque
+from collections.abc import Callable
 from dataclasses import fields, is_dataclass
 from datetime import datetime, timezone
+from functools import partial
 from typing import Any
 
 
-def dump_model(model: Any, value: Any) -> str:
-    """Raises ValueError with the name of a field that `model` would refuse or read differently."""
+def check_model(model: object) -> None:
+    """Raises TypeError."""
+    if not (isinstance(model, type) and hasattr(model, "model_validate_json")):
+        raise TypeError(f"model must be a pydantic model class, not {model!r}")
+
+
+def check_instance(model: type, value: object) -> None:
+    """Raises TypeError."""
+    if not isinstance(value, model):
+        raise TypeError(f"expected {model.__name__}, not {type(value).__name__}")
+
+
+def dump_model(model: Any, value: Any, *, with_computed: bool = True) -> str:
+    """Raises TypeError, and ValueError with the name of a field that `model` would refuse or read differently."""
+    check_instance(model, value)
     # Other readers may use the computed fields, so `round_trip` omits them only if the model refuses them.
-    for options in ({}, {"round_trip": True}):
+    for options in ({}, {"round_trip": True}) if with_computed else ({"round_trip": True},):
         text: str = value.model_dump_json(by_alias=True, **options)
-        try:
-            path = _difference(value, model.model_validate_json(text), is_root=True)
-        except ValueError as error:
-            if not hasattr(error, "errors"):
-                raise
-            first = error.errors()[0]
-            path, problem = first["loc"], f"could not be read back ({first['msg']})"
-        else:
-            if path is None:
-                return text
-            problem = "would be read back as another value"
+        if (problem := find_misreading(model, value, partial(model.model_validate_json, text))) is None:
+            return text
     raise ValueError(
-        f"{'.'.join(map(str, (model.__name__, *(path or ()))))} {problem} -> avoid NaN, infinity, secrets, "
+        f"{problem} -> avoid NaN, infinity, secrets, "
         "subclasses, and aliases or serializers that work in one direction; to write the value regardless, use the "
         "serializer `lambda value: value.model_dump_json(by_alias=True)`"
     )
+
+
+def find_misreading(model: Any, value: Any, read_back: Callable[[], Any]) -> str | None:
+    """Name the first field of `value` that `read_back` refuses or changes, or return None."""
+    try:
+        path, problem = _difference(value, read_back(), is_root=True), "would be read back as another value"
+    except ValueError as error:
+        if not hasattr(error, "errors"):
+            raise
+        first = error.errors()[0]
+        path, problem = first["loc"], f"could not be read back ({first['msg']})"
+    return None if path is None else f"{'.'.join(map(str, (model.__name__, *path)))} {problem}"
 
 
 def _difference(sent: Any, read: Any, *, is_root: bool = False) -> tuple[object, ...] | None:

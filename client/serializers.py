@@ -8,7 +8,7 @@ import json
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Generic, Literal, NamedTuple, Protocol, Self, cast, overload
 
-from client.model_json import dump_model
+from client.model_json import check_model, dump_model
 from cluster.records.record import Headers
 
 if TYPE_CHECKING:
@@ -59,7 +59,7 @@ Converter = Callable[[Any, SerializationContext], Any]
 
 
 class _Model(Protocol):
-    """What `Json` needs of a pydantic model."""
+    """What the serializers need of a pydantic model."""
 
     @classmethod
     def model_validate_json(cls, json_data: bytes, /) -> Self: ...
@@ -77,16 +77,14 @@ class Json(Generic[T]):
     def __init__(self: "Json[ModelT]", model: type[ModelT]) -> None: ...
 
     def __init__(self, model: type[_Model] | None = None) -> None:
-        if model is not None and not (isinstance(model, type) and hasattr(model, "model_validate_json")):
-            raise TypeError(f"model must be a pydantic model class, not {model!r}")
+        if model is not None:
+            check_model(model)
         self._model = model
 
     def serialize(self, value: T, context: SerializationContext, /) -> str:
         if self._model is None:
             # NaN and the infinities are not JSON, and other languages cannot read them.
             return json.dumps(value, separators=(",", ":"), ensure_ascii=False, allow_nan=False)
-        if not isinstance(value, self._model):
-            raise TypeError(f"expected {self._model.__name__}, not {type(value).__name__}")
         return dump_model(self._model, value)
 
     def deserialize(self, data: bytes, context: SerializationContext, /) -> T:

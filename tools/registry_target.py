@@ -2,28 +2,24 @@
 
 import json
 import os
-import ssl
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
-from client.config import CLIENT_KEYS, client_config
-from client.security.tls import make_context
+from client.client_file import (
+    LOGIN_VARIABLE,
+    REGISTRY_AUTHORITY,
+    REGISTRY_LOGIN,
+    REGISTRY_LOGIN_SOURCE,
+    REGISTRY_URL,
+    URL_VARIABLE,
+)
 from cluster.config.values import ConfigError
-from cluster.net.tls_client import https_context
-from cluster.security import jaas
-from tools.client_file import REGISTRY_AUTHORITY, REGISTRY_LOGIN, REGISTRY_LOGIN_SOURCE, REGISTRY_URL
 from tools.local_cluster import CLUSTER_FILE, is_stopped, restart_advice
 from tools.target import Target
 
 if TYPE_CHECKING:
     from client.schemas.registry import SchemaRegistry
-
-URL_VARIABLE: Final = "SCHEMA_REGISTRY_URL"
-#: `user:password`.
-LOGIN_VARIABLE: Final = "SCHEMA_REGISTRY_BASIC_AUTH_USER_INFO"
-#: Under `blumfeld run --secure`, a PEM file with the CA of the registry in `URL_VARIABLE`.
-AUTHORITY_VARIABLE: Final = "SCHEMA_REGISTRY_SSL_CA_LOCATION"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -68,7 +64,8 @@ class RegistryTarget:
 
         Raises ConfigError, also if no registry is known, and SchemaRegistryError if its local cluster is stopped.
         """
-        from client.schemas.registry import SchemaRegistry, SchemaRegistryError
+        from client.registry_login import open_registry
+        from client.schemas.registry import SchemaRegistryError
 
         url = self.address()
         if url is None:
@@ -78,18 +75,15 @@ class RegistryTarget:
         if self.url is None and self.directory is not None and is_stopped(self.directory):
             # The registry of another local cluster may listen on the port.
             raise SchemaRegistryError(f"the cluster in {self.directory} is stopped -> {restart_advice(self.directory)}")
-        username, password, tls = None, "", None
         # Only the cluster's own registry gets the cluster's password.
-        if url.startswith("https:") and (self.takes_cluster_login or url == self._local_url()):
-            username, password, tls = self._cluster_login()
-        if login := self._own_login():
-            username, _, password = login.partition(":")
-        if self.authority_file is not None:
-            try:
-                tls = https_context(str(self.authority_file))
-            except OSError as error:
-                raise ConfigError(f"{self.authority_file} is not a readable PEM file: {error.strerror}") from None
-        return SchemaRegistry(url, username=username, password=password, tls=tls, timeout_ms=self.target.timeout_ms)
+        is_own = self.takes_cluster_login or url == self._local_url()
+        return open_registry(
+            url,
+            login=self._own_login(),
+            authority_file=None if self.authority_file is None else str(self.authority_file),
+            cluster_settings=self.target.config() if is_own else None,
+            timeout_ms=self.target.timeout_ms,
+        )
 
     def cluster_id(self) -> str | None:
         """Return the id of the registry's Kafka cluster, or None if the registry does not tell. Raises ConfigError."""
@@ -111,12 +105,3 @@ class RegistryTarget:
         except (OSError, ValueError, KeyError, TypeError):
             return None
         return url if isinstance(url, str) else None
-
-    def _cluster_login(self) -> tuple[str | None, str, ssl.SSLContext]:
-        config = client_config({name: value for name, value in self.target.config().items() if name in CLIENT_KEYS})
-        try:
-            options = jaas.parse(config.sasl_jaas_config).options if config.sasl_jaas_config.strip() else {}
-        except jaas.JaasError as error:
-            raise ConfigError(f"sasl.jaas.config {error}") from None
-        username = config.sasl_username or options.get("username")
-        return username, config.sasl_password or options.get("password", ""), make_context(config)

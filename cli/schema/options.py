@@ -8,11 +8,11 @@ from typing import Any, TypeVar
 import click
 
 from cli.changes import may_change, refuse_or_warn
-from cli.options import SERVERS_VARIABLE, cluster_id_of, is_on_command_line
+from cli.options import cluster_id_of, is_on_command_line
+from client.client_file import AUTHORITY_VARIABLE, CLIENT_FILE_VARIABLE, REGISTRY_URL, SERVERS_VARIABLE, URL_VARIABLE
 from cluster.config.values import ConfigError
-from tools.client_file import REGISTRY_URL
-from tools.local_cluster import CLIENT_FILE_VARIABLE, DIRECTORY_VARIABLE, IS_DEFAULT_KEY, LOCAL_DIRECTORY_KEY
-from tools.registry_target import AUTHORITY_VARIABLE, URL_VARIABLE, RegistryTarget
+from tools.local_cluster import DIRECTORY_VARIABLE, IS_DEFAULT_KEY, LOCAL_DIRECTORY_KEY
+from tools.registry_target import RegistryTarget
 from tools.target import Target, share_a_server
 
 F = TypeVar("F", bound=Callable[..., Any])

@@ -13,6 +13,7 @@ from cli.failures import EXIT_DENIED, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_USAGE, E
 from cli.output import as_json, join_ids, table
 from cli.schema.files import ImportSearch, advice_for, read_schema
 from cli.terminal import echo
+from client.client_file import LOGIN_VARIABLE
 from client.schemas.display import difference, pretty, reasons, reference_lines
 from client.schemas.format import InvalidSchema, parse
 from client.schemas.registry import (
@@ -25,7 +26,7 @@ from client.schemas.registry import (
 )
 from cluster.config.values import ConfigError
 from tools.names import check_name
-from tools.registry_target import LOGIN_VARIABLE, RegistryTarget
+from tools.registry_target import RegistryTarget
 
 _EXIT_CODES: Final = {401: EXIT_DENIED, 403: EXIT_DENIED, 404: EXIT_NOT_FOUND, 409: EXIT_VIOLATION, 422: EXIT_USAGE}
 _ADVICE: Final = {

@@ -14,6 +14,7 @@ from client.schemas.format import IMPORTED_BYTES_MAX, IMPORTS_MAX, InvalidSchema
 from cluster.config.values import ConfigError
 from cluster.net.tls_client import https_context
 
+TIMEOUT_MS: Final = 10_000
 _MEDIA_TYPE: Final = "application/vnd.schemaregistry.v1+json"
 _RESPONSE_BYTES_MAX: Final = 32 * 2**20
 
@@ -75,7 +76,7 @@ class SchemaRegistry:
         username: str | None = None,
         password: str = "",
         tls: ssl.SSLContext | None = None,
-        timeout_ms: int = 10_000,
+        timeout_ms: int = TIMEOUT_MS,
     ) -> None:
         """`url` may be a comma list of instances, which are tried in turn, and may include `user:password@`.
 

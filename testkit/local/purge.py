@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import unquote
 
+from client.client_file import REGISTRY_FILE
 from cluster.bucket.names import is_cluster_directory
 from cluster.config.store import URL_KEY
 from cluster.config.values import ConfigError
@@ -133,7 +134,7 @@ def _own_paths(cluster: LocalCluster) -> Iterator[Path]:
             yield from (key_store, directory / "ca.pem")
     client_files = [directory / name for name in (CLIENT_FILE, JSON_FILE, LIBRDKAFKA_FILE)]
     if all(file.exists() for file in client_files):
-        yield from client_files
+        yield from (*client_files, directory / REGISTRY_FILE)
     if any(_uses_store(node, directory / "store") for node in cluster.nodes):
         yield directory / "store"
 

@@ -3,8 +3,9 @@
     DIR/client.properties    for Java, Kafka's tools and `blumfeld`; it contains no paths, so DIR can be moved
     DIR/librdkafka.conf      for librdkafka and tools built on it, such as `kcat -F`
     DIR/client.json          the same settings as JSON, for Python and other languages
+    DIR/registry-client.properties    the schema registry's address and login, which `load_settings` adds to the others
 
-All three files contain the password and are readable only by their owner.
+All these files contain the password and are readable only by their owner.
 """
 
 import json
@@ -15,6 +16,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
+from client.client_file import REGISTRY_AUTHORITY, REGISTRY_FILE, REGISTRY_LOGIN, REGISTRY_LOGIN_SOURCE, REGISTRY_URL
 from cluster.config.properties import parse_properties, render_properties
 from testkit.local.cluster import CONTROLLER_PORT_OFFSET, HOST, ClusterError, LocalCluster, reconfigure_node, secure
 from tools.local_cluster import CLIENT_FILE, CLUSTER_FILE
@@ -39,6 +41,7 @@ class Credentials:
     bootstrap_servers: str
     ca_file: Path
     key_store: Path | None = None
+    registry_url: str | None = None
 
     @property
     def protocol(self) -> str:
@@ -66,6 +69,15 @@ class Credentials:
         module = "org.apache.kafka.common.security.scram.ScramLoginModule"
         jaas = f'{module} required username="{self.name}" password="{self.password}";'
         return settings | {"sasl.mechanism": MECHANISM, "sasl.jaas.config": jaas}
+
+    def registry_settings(self) -> dict[str, str]:
+        return {
+            "bootstrap.servers": self.bootstrap_servers,
+            REGISTRY_URL: self.registry_url or "",
+            REGISTRY_LOGIN_SOURCE: "USER_INFO",
+            REGISTRY_LOGIN: f"{self.name}:{self.password}",
+            REGISTRY_AUTHORITY: str(self.ca_file),
+        }
 
 
 def has_secure_clients(directory: Path) -> bool:
@@ -135,11 +147,18 @@ def write_client_files(directory: Path, credentials: Credentials) -> None:
     _write(directory / CLIENT_FILE, render_properties(credentials.java_settings()))
     _write(directory / LIBRDKAFKA_FILE, "".join(f"{key}={value}\n" for key, value in settings.items()))
     _write(directory / JSON_FILE, json.dumps(settings, indent=2) + "\n")
+    _write(directory / REGISTRY_FILE, render_properties(credentials.registry_settings()))
 
 
 def _administrator(cluster: LocalCluster, password: str) -> Credentials:
     ca_file = cluster.directory / "ca.pem"
-    return Credentials(name=USER, password=password, bootstrap_servers=cluster.bootstrap_servers, ca_file=ca_file)
+    return Credentials(
+        name=USER,
+        password=password,
+        bootstrap_servers=cluster.bootstrap_servers,
+        ca_file=ca_file,
+        registry_url=cluster.schema_registry_url,
+    )
 
 
 def _write(file: Path, content: str) -> None:

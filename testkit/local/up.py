@@ -60,6 +60,8 @@ from tools.default_cluster import default_directory, remember
 from tools.local_cluster import CLIENT_FILE, shell_path
 
 DEFAULT_NODES = 3
+#: How much of a log an error shows. A test cluster's log is deleted before anyone reads the error.
+_TAIL_LINES = 10
 #: Timeout for the cluster to become ready for clients.
 READY_TIMEOUT_S = 30.0
 #: The number of lines at the end of a node's log that are searched for the reason it exited.
@@ -238,8 +240,8 @@ def wait_until_in_service(
                 subject = f"node {ids} is" if len(waiting) == 1 else f"nodes {ids} are"
                 problem = latest_problem_in_log(waiting[0].log_file, READY_TIMEOUT_S)
                 reason = f": {problem}" if problem else ""
-                see = f"see {waiting[0].log_file}"
-                raise ClusterError(f"{subject} not in service after {READY_TIMEOUT_S:.0f} s{reason}; {see}")
+                end = f"{waiting[0].log_file} ends with\n{_tail(waiting[0], only_reasons=False)}"
+                raise ClusterError(f"{subject} not in service after {READY_TIMEOUT_S:.0f} s{reason}; {end}")
             time.sleep(0.01)
     return time.monotonic() - started_at
 
@@ -264,7 +266,7 @@ def startup_error(node: LocalNode) -> ClusterError:
     return ClusterError(f"node {node.node_id} exited during startup; {node.log_file} says\n{_tail(node)}")
 
 
-def _tail(node: LocalNode) -> str:
+def _tail(node: LocalNode, *, only_reasons: bool = True) -> str:
     """Return the lines of the node's log that explain its exit, or else the last few lines."""
     try:
         lines = node.log_file.read_text(errors="replace").splitlines()[-LOG_LINES_MAX:]
@@ -272,7 +274,8 @@ def _tail(node: LocalNode) -> str:
         return "  (no log file)"
     lines = [as_text_line(line) for line in lines]
     reasons = [line for line in lines if " CRITICAL " in line or "cannot start" in line]
-    return "\n".join("  " + line for line in (reasons[-2:] or lines[-5:]))
+    shown = reasons[-2:] if reasons and only_reasons else lines[-_TAIL_LINES:]
+    return "\n".join("  " + line for line in shown or ["(the log is empty)"])
 
 
 def _find_or_create(

@@ -34,6 +34,7 @@ class ClusterHandle:
         self._stderr_file = stderr_file
         self._lock = threading.Lock()
         self._is_response_unread = False
+        self._registry_runs: bool | None = True
 
     def start(self, node_id: int) -> float:
         """Start a stopped node, wait until it is in service and return the elapsed seconds. Raises ClusterError."""
@@ -51,6 +52,14 @@ class ClusterHandle:
         self._call({"start_proxy": True})
         self.local = self.local.reloaded()
         wait_for_proxy(self.local)
+
+    def set_registry(self, *, runs: bool) -> None:
+        """Stop the schema registry, or start it at its old address, unless it is in that state. Raises ClusterError."""
+        if runs != self._registry_runs:
+            # After an interrupted call the state is unknown.
+            self._registry_runs = None
+            self._call({"registry_runs": runs})
+            self._registry_runs = runs
 
     @property
     def client_servers(self) -> str:

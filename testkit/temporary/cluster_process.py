@@ -17,12 +17,14 @@ import os
 import select
 import shutil
 import signal
+import socket
 import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
+from urllib.parse import urlsplit
 
 from cluster.config.properties import parse_assignments
 from cluster.config.values import ConfigError
@@ -32,12 +34,12 @@ from cluster.ids import format_uuid
 from node.runtime.processes import describe_exit, fork, prepare_to_fork, reap
 from node.runtime.serving import load_roles
 from testkit.local import denial_log
-from testkit.local.cluster import ClusterError, LocalCluster, LocalNode, create, kill_all, load
+from testkit.local.cluster import HOST, ClusterError, LocalCluster, LocalNode, create, kill_all, load
 from testkit.local.free_ports import free_ports
 from testkit.local.proxy_process import start_proxy, stop_proxy
 from testkit.local.registry_process import start_registry, stop_registry
 from testkit.local.rest_proxy_process import start_rest_proxy, stop_rest_proxy
-from testkit.local.secure_clients import on_bootstrapped
+from testkit.local.secure_clients import on_bootstrapped, rewrite_client_files
 from testkit.local.up import fork_node, startup_error, wait_until_in_service
 from testkit.temporary.cluster_handle import SECURE_FLAG
 from testkit.temporary.listeners import MUTUAL_TLS_PORT_OFFSET, check_own_access, secure_listeners
@@ -131,6 +133,8 @@ class _CommandHandler:
         self._cluster = cluster
         self._authority = authority
         self._response_fd = response_fd
+        #: While the registry is stopped, this socket refuses connections and keeps others from taking the port.
+        self._registry_placeholder: socket.socket | None = None
 
     def run(self, command: Mapping[str, Any]) -> None:
         """Execute a command and write its response."""
@@ -140,6 +144,8 @@ class _CommandHandler:
                 self.respond(lambda: self.start([*map(node, stopped)], [*map(node, awaited)], time.monotonic()))
             case {"start_proxy": True}:
                 self.respond(self._start_proxy)
+            case {"registry_runs": bool(runs)}:
+                self.respond(self._start_registry if runs else self._stop_registry)
             case {"certificate_for": str(name), "file": str(file)}:
                 self.respond(lambda: self._issue_certificate(name, Path(file)))
             case {"decisions_since_ms": int(since_ms)}:
@@ -162,6 +168,7 @@ class _CommandHandler:
         response = self.start(self._cluster.nodes, self._cluster.nodes, started_at)
         if self._authority is not None:
             on_bootstrapped(self._cluster)
+            rewrite_client_files(load(self._cluster.directory))
             denial_log.clear(self._cluster.directory)
         return response
 
@@ -186,6 +193,23 @@ class _CommandHandler:
     def _start_proxy(self) -> dict[str, Any]:
         start_proxy(self._cluster.reloaded(), detach=False).save()
         return {}
+
+    def _stop_registry(self) -> dict[str, Any]:
+        stop_registry(self._cluster)
+        self._registry_placeholder = placeholder = socket.socket()
+        placeholder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        os.register_at_fork(after_in_child=placeholder.close)
+        placeholder.bind((HOST, self._registry_port()))
+        return {}
+
+    def _start_registry(self) -> dict[str, Any]:
+        if self._registry_placeholder is not None:
+            self._registry_placeholder.close()
+        start_registry(self._cluster, self._registry_port(), detach=False)
+        return {}
+
+    def _registry_port(self) -> int:
+        return urlsplit(load(self._cluster.directory).schema_registry_url or "").port or 0
 
     def _issue_certificate(self, name: str, file: Path) -> dict[str, Any]:
         """The CA's key stays in this process, whose clock no test has frozen."""

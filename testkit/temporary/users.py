@@ -3,6 +3,7 @@
 from pathlib import Path
 from typing import Any
 
+from client.client_file import AUTHORITY_VARIABLE, CLIENT_FILE_VARIABLE, LOGIN_VARIABLE
 from client.config import client_config
 from client.security.tls import make_context
 from testkit.local.secure_clients import (
@@ -11,8 +12,7 @@ from testkit.local.secure_clients import (
     Credentials,
 )
 from testkit.temporary.cluster_handle import ClusterHandle, variables_for
-from tools.local_cluster import CLIENT_FILE, CLIENT_FILE_VARIABLE
-from tools.registry_target import AUTHORITY_VARIABLE, LOGIN_VARIABLE
+from tools.local_cluster import CLIENT_FILE
 
 
 class User:

@@ -320,6 +320,36 @@ def test_dead_letters_are_chosen_by_their_exact_error_and_their_group(lab, page)
     assert command(lab, "consume", "work", "--until", "end").stdout == "b HTTP 503\n"
 
 
+def test_dead_letters_of_a_topic_with_other_groups_are_sent_only_after_a_choice(lab, page):
+    cluster, console = lab
+    fill(lab, "sales", [])
+    cluster.create_topic("dlq.sales")
+    with Admin(bootstrap_servers=cluster.bootstrap) as admin:
+        for group in "billing", "totals":
+            admin.alter_group_offsets(group, {TopicPartition("sales", 0): OffsetAndMetadata(0)})
+    with Producer(bootstrap_servers=cluster.bootstrap) as producer:
+        for error in "late", "odd":
+            headers = {"topic": "sales", "consumer.group": "billing", "message": error}
+            producer.send("dlq.sales", error, headers={f"__dlq.errors.{k}": v for k, v in headers.items()})
+    page.goto(f"{console.url}#/topics/dlq.sales/dead-letters")
+    page.get_by_role("row", name="late").get_by_role("checkbox").check()
+    button(page, "Send 1 record back").click()
+    expect(dialog(page)).to_contain_text("failed in billing would also reach totals")
+    page.get_by_label("Send for").select_option("failed-group")
+    submit(page, "Send")
+    expect(page.locator("#toast")).to_have_text("Sent 1 record back")
+
+    page.locator(".errors tbody tr", has_text="odd").get_by_role("link", name="@").click()
+    page.locator("details.record", has_text="odd").locator("summary").click()
+    button(page, "Repair and send back").click()
+    submit(page, "Send")
+    page.get_by_label("Send for").select_option("all-groups")
+    submit(page, "Send")
+    expect(page.locator("#toast")).to_have_text("Sent back to sales")
+    lines = command(lab, "consume", "sales", "--until", "end", "--json").stdout.splitlines()
+    assert {json.loads(line)["value"]: "__replay.group" in line for line in lines} == {"late": True, "odd": False}
+
+
 def test_a_verdict_ends_with_an_edit_and_a_subject_returns_to_the_default_level(lab, page):
     cluster, console = lab
     registry = SchemaRegistry(cluster.local.schema_registry_url)

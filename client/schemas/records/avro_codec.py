@@ -42,9 +42,9 @@ class AvroCodec:
         self._warn = warn
         self._warned: set[tuple[Type, ...]] = set()
 
-    def encode(self, value: Any) -> bytes:
+    def encode(self, value: Any, notation: Notation = _PYTHON) -> bytes:
         try:
-            return self._write(_PYTHON, value, '("%s", value)')
+            return self._write(notation, value, '("%s", value)')
         except (ValueError, TypeError) as error:
             raise ValueError(f"the value does not fit the Avro schema: {error}") from None
 

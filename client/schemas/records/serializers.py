@@ -8,17 +8,24 @@ import json
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar, cast, overload
 
+from client.model_json import check_instance, check_model, dump_model
 from client.schemas.records.codec import Codec
 from client.schemas.records.codec_factory import SharedCodecs, codec_of
 from client.schemas.records.wire import id_prefix, split_id
 from client.schemas.registry import SchemaReference, SchemaRegistry, SchemaText, context_of
-from client.serializers import SerializationContext
+from client.serializers import ModelT, SerializationContext
 
 if TYPE_CHECKING:
     from google.protobuf.descriptor import FileDescriptor
     from google.protobuf.message import Message
+    from typing_extensions import TypeVar as TypeVarWithDefault
 
     from client.schemas.records.avro_codec import AvroCodec
+
+    #: The model, if there is one.
+    ValueT = TypeVarWithDefault("ValueT", default=Any)
+else:
+    ValueT = TypeVar("ValueT")
 
 T = TypeVar("T")
 MessageT = TypeVar("MessageT", bound="Message")
@@ -44,9 +51,24 @@ class _RegistrySerializer:
         self._writers: dict[str, tuple[bytes, Codec]] = {}
         self._readers: dict[tuple[str, int | str], Codec] = {}
         self._codecs = SharedCodecs()
+        self._model: Any = None
+        #: Whether `_given` is the model's own schema.
+        self._is_derived = False
 
-    def _set_schema(self, schema: str | Mapping[str, Any] | None, references: Sequence[SchemaReference]) -> None:
-        if schema is not None:
+    def _set_schema(
+        self, schema: str | Mapping[str, Any] | type | None, model: type | None, references: Sequence[SchemaReference]
+    ) -> None:
+        if isinstance(schema, type) and (model is not None or references):
+            raise TypeError("a model that stands for its schema takes neither model nor references")
+        self._model = schema if isinstance(schema, type) else model
+        if self._model is not None:
+            check_model(self._model)
+        if isinstance(schema, type):
+            from client.schemas.records.model_schemas import avro_schema_of, json_schema_of
+
+            derived = avro_schema_of(schema) if self._type == "AVRO" else json_schema_of(schema)
+            self._given, self._is_derived = SchemaText(self._type, json.dumps(derived)), True
+        elif schema is not None:
             self._given = SchemaText(self._type, schema if isinstance(schema, str) else json.dumps(schema), references)
 
     def _own_schema(self, subject: str) -> SchemaText | None:
@@ -57,11 +79,14 @@ class _RegistrySerializer:
         return subject or f"{context.topic}-{context.field}"
 
     def _encode(self, value: Any, context: SerializationContext) -> bytes:
+        prefix, codec = self._writer_for(context)
+        return prefix + codec.encode(value)
+
+    def _writer_for(self, context: SerializationContext) -> tuple[bytes, Codec]:
         subject = self._subject_of(context)
         if subject not in self._writers:
             self._writers[subject] = self._writer(subject)
-        prefix, codec = self._writers[subject]
-        return prefix + codec.encode(value)
+        return self._writers[subject]
 
     def _writer(self, subject: str) -> tuple[bytes, Codec]:
         schema = self._own_schema(subject)
@@ -89,14 +114,50 @@ class _RegistrySerializer:
         return self._readers[subject, schema_id]
 
 
-class Avro(_RegistrySerializer):
-    """A serializer and deserializer for Avro with a schema registry. Values are dicts, lists and scalars."""
+class Avro(_RegistrySerializer, Generic[ValueT]):
+    """A serializer and deserializer for Avro with a schema registry. Values are dicts, lists and scalars, or models."""
+
+    if TYPE_CHECKING:
+
+        @overload
+        def __init__(
+            self: "Avro[ModelT]",
+            registry: SchemaRegistry | str,
+            schema: type[ModelT],
+            *,
+            subject: Subject | None = None,
+            register: bool = True,
+        ) -> None: ...
+
+        @overload
+        def __init__(
+            self: "Avro[ModelT]",
+            registry: SchemaRegistry | str,
+            schema: str | Mapping[str, Any] | None = None,
+            *,
+            model: type[ModelT],
+            references: Sequence[SchemaReference] = (),
+            subject: Subject | None = None,
+            register: bool = True,
+        ) -> None: ...
+
+        @overload
+        def __init__(
+            self: "Avro[Any]",
+            registry: SchemaRegistry | str,
+            schema: str | Mapping[str, Any] | None = None,
+            *,
+            references: Sequence[SchemaReference] = (),
+            subject: Subject | None = None,
+            register: bool = True,
+        ) -> None: ...
 
     def __init__(
         self,
         registry: SchemaRegistry | str,
-        schema: str | Mapping[str, Any] | None = None,
+        schema: str | Mapping[str, Any] | type | None = None,
         *,
+        model: type | None = None,
         references: Sequence[SchemaReference] = (),
         subject: Subject | None = None,
         register: bool = True,
@@ -104,45 +165,103 @@ class Avro(_RegistrySerializer):
         """Values are written with `schema`, and read as `schema` sees them. Without one, values are written with the
         subject's latest version, and read as they were written.
 
+        If `schema` is a pydantic model, the schema is derived from it, and values are instances of that model. To use
+        a model with another schema, or with the latest version, pass it as `model`.
+
         `subject` is by default `TOPIC-key` or `TOPIC-value`. With `register=False` the subject must have the schema.
         """
         super().__init__("AVRO", registry, subject, register)
-        self._set_schema(schema, references)
+        self._set_schema(schema, model, references)
         self._own_codec: AvroCodec | None = None
 
-    def serialize(self, value: Any, context: SerializationContext, /) -> bytes:
-        return self._encode(value, context)
+    def serialize(self, value: ValueT, context: SerializationContext, /) -> bytes:
+        if self._model is None:
+            return self._encode(value, context)
+        from client.schemas.records.avro_models import encode_model
 
-    def deserialize(self, data: bytes, context: SerializationContext, /) -> Any:
+        check_instance(self._model, value)
+        prefix, codec = self._writer_for(context)
+        return prefix + encode_model(cast("AvroCodec", codec), self._model, value, is_derived=self._is_derived)
+
+    def deserialize(self, data: bytes, context: SerializationContext, /) -> ValueT:
         schema_id, payload = self._split(data, context)
         subject = self._subject_of(context)
-        if self._given is not None and self._own_codec is None:
+        # A model has its own defaults, and reads records of any name.
+        if self._given is not None and self._own_codec is None and not self._is_derived:
             self._own_codec = cast("AvroCodec", codec_of(self._given, self._registry.imports(self._given, subject)))
-        return cast("AvroCodec", self._codec(schema_id, subject)).decode(payload, self._own_codec)
+        value = cast("AvroCodec", self._codec(schema_id, subject)).decode(payload, self._own_codec)
+        if self._model is None:
+            return cast("ValueT", value)
+        from client.schemas.records.avro_models import to_model
+
+        return cast("ValueT", to_model(self._model, value))
 
 
-class JsonSchema(_RegistrySerializer):
+class JsonSchema(_RegistrySerializer, Generic[ValueT]):
     """A serializer and deserializer for JSON with a schema registry. Values are validated when they are written."""
+
+    if TYPE_CHECKING:
+
+        @overload
+        def __init__(
+            self: "JsonSchema[ModelT]",
+            registry: SchemaRegistry | str,
+            schema: type[ModelT],
+            *,
+            subject: Subject | None = None,
+            register: bool = True,
+        ) -> None: ...
+
+        @overload
+        def __init__(
+            self: "JsonSchema[ModelT]",
+            registry: SchemaRegistry | str,
+            schema: str | Mapping[str, Any] | None = None,
+            *,
+            model: type[ModelT],
+            references: Sequence[SchemaReference] = (),
+            subject: Subject | None = None,
+            register: bool = True,
+        ) -> None: ...
+
+        @overload
+        def __init__(
+            self: "JsonSchema[Any]",
+            registry: SchemaRegistry | str,
+            schema: str | Mapping[str, Any] | None = None,
+            *,
+            references: Sequence[SchemaReference] = (),
+            subject: Subject | None = None,
+            register: bool = True,
+        ) -> None: ...
 
     def __init__(
         self,
         registry: SchemaRegistry | str,
-        schema: str | Mapping[str, Any] | None = None,
+        schema: str | Mapping[str, Any] | type | None = None,
         *,
+        model: type | None = None,
         references: Sequence[SchemaReference] = (),
         subject: Subject | None = None,
         register: bool = True,
     ) -> None:
         """The arguments are those of `Avro`."""
         super().__init__("JSON", registry, subject, register)
-        self._set_schema(schema, references)
+        self._set_schema(schema, model, references)
 
-    def serialize(self, value: Any, context: SerializationContext, /) -> bytes:
-        return self._encode(value, context)
+    def serialize(self, value: ValueT, context: SerializationContext, /) -> bytes:
+        if self._model is None:
+            return self._encode(value, context)
+        text = dump_model(self._model, value, with_computed=not self._is_derived)
+        prefix, codec = self._writer_for(context)
+        return prefix + codec.encode_json(text.encode())
 
-    def deserialize(self, data: bytes, context: SerializationContext, /) -> Any:
+    def deserialize(self, data: bytes, context: SerializationContext, /) -> ValueT:
         schema_id, payload = self._split(data, context)
-        return self._codec(schema_id, self._subject_of(context)).decode(payload)
+        codec = self._codec(schema_id, self._subject_of(context))
+        return cast(
+            "ValueT", codec.decode(payload) if self._model is None else self._model.model_validate_json(payload)
+        )
 
 
 class Protobuf(_RegistrySerializer, Generic[T]):

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from client import sync
+from client.replay_headers import headers_for_group
 from tests.e2e.client.worker_programs import check_workers
 from tests.e2e.harness import running_cluster
 from tests.levels import ALL, LEVEL_VARIABLE
@@ -94,4 +95,8 @@ def test_workers_keep_the_order_of_keys_and_replay_sends_their_dead_letters_back
     with sync.Consumer(bootstrap_servers=bootstrap, group_id=topic) as consumer:
         consumer.assign([(topic, number) for number in range(4)])
         record = next(consumer)
-    assert (record.key, record.value, record.headers) == (b"34", b"1234", ())
+    assert (record.key, record.value, record.headers) == (
+        b"34",
+        b"1234",
+        headers_for_group(topic, topic, b"34", b"1234"),
+    )

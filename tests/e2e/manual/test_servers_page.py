@@ -51,8 +51,10 @@ def namespaces():
 
 
 @pytest.mark.skipif(not shutil.which("curl"), reason="needs curl")
-def test_three_empty_machines_become_a_secured_cluster_whose_certificate_is_renewed(namespaces, tmp_path):
-    common, own, use, issue, install = re.findall(
+def test_three_empty_machines_become_a_secured_cluster_with_a_registry_whose_certificate_is_renewed(
+    namespaces, tmp_path
+):
+    common, own, use, registry_user, registry_listener, use_registry, issue, install = re.findall(
         r"```sh\n(.*?)```", (ROOT / "docs" / "servers.md").read_text(), re.DOTALL
     )
 
@@ -84,11 +86,17 @@ def test_three_empty_machines_become_a_secured_cluster_whose_certificate_is_rene
         settings = shutil.copytree(tmp_path / "host-1", tmp_path / f"host-{host}") / "etc" / "server.properties"
         settings.write_text(settings.read_text().replace("/host-1/", f"/host-{host}/"))
     with ExitStack() as stack, (tmp_path / "log").open("a") as log:
-        for host in namespaces:
-            assert "warning" not in subprocess.check_output(on(host, own), text=True)
+
+        def start(host):
             node = subprocess.Popen(on(host, "exec " + re.search(r"ExecStart=(.*)", UNIT)[1]), stderr=log)
             stack.enter_context(node)
             stack.callback(node.kill)
+            return node
+
+        nodes = {}
+        for host in namespaces:
+            assert "warning" not in subprocess.check_output(on(host, own), text=True)
+            nodes[host] = start(host)
         wait_for(ready, "all nodes are ready", 90)
         assert "share one machine" not in subprocess.check_output(on(1, use), text=True)
         subprocess.check_call(on(1, issue))
@@ -101,4 +109,16 @@ def test_three_empty_machines_become_a_secured_cluster_whose_certificate_is_rene
         subprocess.check_call(on(1, install))
         wait_for(lambda: is_renewed(1) and is_renewed(3), "all hosts use the new certificate", 60)
         assert re.search(r"ok +clocks: 6 brokers.*\nok +certificates: .* 364 days", doctor("-X sasl.mechanism=PLAIN"))
+
+        subprocess.check_call(on(1, registry_user))
+        subprocess.check_call(on(1, registry_listener))
+        nodes[1].terminate()
+        nodes[1].wait(60)
+        start(1)
+        wait_for(ready, "the first node is ready again", 90)
+        subprocess.check_call(on(1, use_registry))
+        register = (
+            """echo '"long"' > /etc/blumfeld/id.avsc; blumfeld schema register orders-key /etc/blumfeld/id.avsc"""
+        )
+        subprocess.check_call(on(1, f"{register} -F /etc/blumfeld/admin.properties"))
     assert "Traceback" not in (tmp_path / "log").read_text()

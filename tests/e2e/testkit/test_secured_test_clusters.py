@@ -191,7 +191,15 @@ def test_secrets_are_only_in_private_files(cluster):
             if any(each in file.read_bytes() for each in secrets[file.name == "cmdline" :]):
                 found.add((file.name, file.stat().st_mode & 0o777))
     assert found == {
-        (name, 0o600) for name in ("client.json", "client.properties", "librdkafka.conf", "node.pem", "user.pem")
+        (name, 0o600)
+        for name in (
+            "client.json",
+            "client.properties",
+            "librdkafka.conf",
+            "registry-client.properties",
+            "node.pem",
+            "user.pem",
+        )
     }
     for user in users:
         assert user.password not in repr([user, user.settings, user.aiokafka_settings, user.environment])

@@ -14,7 +14,6 @@ from cli.doctor.command import doctor
 from cli.explain.command import explain
 from cli.feature.command import feature
 from cli.group.command import group
-from cli.options import SERVERS_VARIABLE
 from cli.quota.command import quota
 from cli.records.cat import cat
 from cli.records.consume import consume
@@ -24,6 +23,7 @@ from cli.topic.command import topic
 from cli.transaction.command import transaction
 from cli.user.command import user
 from cli.verify.command import verify
+from client.client_file import SERVERS_VARIABLE
 from tests.unit.client.fake_cluster import FakeCluster
 
 COMMANDS: dict[str, click.Command] = {

@@ -7,10 +7,10 @@ import pytest
 from click.testing import CliRunner
 
 from cli.console.command import announcement, console
+from client.client_file import LOGIN_VARIABLE, URL_VARIABLE
 from client.schemas import registry
 from cluster.config.values import ConfigError
 from testkit.local import console as local_console
-from tools.registry_target import LOGIN_VARIABLE, URL_VARIABLE
 
 
 def test_one_address_gives_one_line():

@@ -6,9 +6,8 @@ import pytest
 from click.testing import CliRunner
 
 from cli.main import main
-from cli.options import SERVERS_VARIABLE
+from client.client_file import SERVERS_VARIABLE, URL_VARIABLE
 from cluster.records.record import NewRecord, build_batch
-from tools.registry_target import URL_VARIABLE
 
 #: Nothing listens there.
 OTHER = "127.0.0.1:1"

@@ -6,8 +6,8 @@ from click.testing import CliRunner
 
 from cli.options import target_options
 from cli.schema.options import registry_options
-from tools.local_cluster import CLIENT_FILE_VARIABLE, DIRECTORY_VARIABLE
-from tools.registry_target import AUTHORITY_VARIABLE, URL_VARIABLE
+from client.client_file import AUTHORITY_VARIABLE, CLIENT_FILE_VARIABLE, URL_VARIABLE
+from tools.local_cluster import DIRECTORY_VARIABLE
 
 
 def registry_of(arguments, variables, *, is_secured_run):

@@ -13,8 +13,9 @@ import pytest
 from click.testing import CliRunner
 
 from cli import options
-from cli.options import DEFAULT_SERVER, SERVERS_VARIABLE, duration_ms
+from cli.options import DEFAULT_SERVER, duration_ms
 from cli.topic.command import topic
+from client.client_file import SERVERS_VARIABLE
 from cluster.ids import Endpoint
 from cluster.wire.messages.api_versions import API_VERSIONS
 from node.runtime import node_lock

@@ -51,7 +51,7 @@ def test_the_only_client_listener_uses_sasl_over_tls(lab):
 
 def test_the_password_is_owner_only_and_removed_from_node_configs_after_bootstrap(lab):
     password = password_of(lab)
-    own = {"client.properties", "librdkafka.conf", "client.json"}
+    own = {"client.properties", "librdkafka.conf", "client.json", "registry-client.properties"}
     assert files_with(lab, password) == {*own, "server.properties"}
     for path in lab.directory.rglob("*"):
         if path.is_file() and password in path.read_text():

@@ -1,0 +1,96 @@
+"""Reads the properties file of any Kafka client, for programs and for tools, and names the variables of settings."""
+
+from collections.abc import Mapping
+from difflib import get_close_matches
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from client.config import CONSUMER_KEYS, PRODUCER_KEYS, SHARE_CONSUMER_KEYS
+from client.foreign_settings import FOREIGN_ADVICE, FOREIGN_NAMES
+from client.security.settings import ALIASES, canonical_name
+from cluster.config.properties import parse_properties
+from cluster.config.values import ConfigError
+
+SERVERS_VARIABLE: Final = "KAFKA_BOOTSTRAP_SERVERS"
+#: `blumfeld run --secure` passes the properties file of the command's user in this variable.
+CLIENT_FILE_VARIABLE: Final = "BLUMFELD_CLIENT_PROPERTIES"
+URL_VARIABLE: Final = "SCHEMA_REGISTRY_URL"
+#: `user:password`.
+LOGIN_VARIABLE: Final = "SCHEMA_REGISTRY_BASIC_AUTH_USER_INFO"
+#: A PEM file with the CA of the registry in `URL_VARIABLE`.
+AUTHORITY_VARIABLE: Final = "SCHEMA_REGISTRY_SSL_CA_LOCATION"
+#: Beside the client files of a local cluster, which have only keys that every client knows, this has the registry's.
+REGISTRY_FILE: Final = "registry-client.properties"
+
+#: The keys of Confluent's clients for a schema registry.
+REGISTRY_URL: Final = "schema.registry.url"
+REGISTRY_LOGIN: Final = "basic.auth.user.info"
+REGISTRY_LOGIN_SOURCE: Final = "basic.auth.credentials.source"
+REGISTRY_AUTHORITY: Final = "schema.registry.ssl.ca.location"
+REGISTRY_KEYS: Final = (REGISTRY_URL, REGISTRY_LOGIN, REGISTRY_LOGIN_SOURCE, REGISTRY_AUTHORITY)
+#: With these, a tool would commit the offsets of the file's application, or fence its consumers and producers.
+APPLICATION_KEYS: Final = ("group.id", "group.instance.id", "transactional.id")
+
+SECURITY_PREFIXES: Final = ("ssl.", "sasl.", "security.")
+KNOWN_KEYS: Final = frozenset({*PRODUCER_KEYS, *CONSUMER_KEYS, *SHARE_CONSUMER_KEYS, *REGISTRY_KEYS})
+
+_TOOL_KEYS: Final = frozenset({*PRODUCER_KEYS, *CONSUMER_KEYS, *REGISTRY_KEYS}.difference(APPLICATION_KEYS))
+_OTHER_NAMES: Final = FOREIGN_NAMES | {f"schema.registry.{key}": key for key in (REGISTRY_LOGIN, REGISTRY_LOGIN_SOURCE)}
+#: Keys of other clients that resemble a key of this client or a security key, and are safe to ignore.
+_HARMLESS: Final = (
+    *(key for key in FOREIGN_ADVICE if not key.startswith(("ssl.", "sasl."))),
+    "sasl.kerberos.service.name",
+    "share.acknowledgement.mode",
+    "socket.connection.setup.timeout.max.ms",
+    "ssl.keymanager.algorithm",
+    "ssl.protocol",
+    "ssl.trustmanager.algorithm",
+)
+_SIMILARITY_MIN: Final = 0.85
+
+
+class ClientFile(NamedTuple):
+    #: By their names in this client.
+    settings: dict[str, str]
+    ignored: list[str]
+
+
+def read_client_file(path: Path, *, is_for_tool: bool = True) -> ClientFile:
+    """Raises ConfigError if the file is unreadable, and as `sort_keys` does."""
+    try:
+        values = parse_properties(path.read_bytes(), str(path))
+    except OSError as error:
+        raise ConfigError(f"{path} cannot be read: {error.strerror}") from None
+    try:
+        return sort_keys(values, is_for_tool=is_for_tool)
+    except ConfigError as error:
+        raise ConfigError(f"{path}: {error}") from None
+
+
+def names_servers(settings: Mapping[str, str], servers: str) -> bool:
+    """Return whether the settings are for all these bootstrap servers. No other server may get their password."""
+    return set(servers.split(",")) <= set(settings.get("bootstrap.servers", "").split(","))
+
+
+def own_name(name: str) -> str:
+    """Return this client's name for any client's spelling of a key."""
+    return _OTHER_NAMES.get(canonical_name(name), canonical_name(name))
+
+
+def sort_keys(values: Mapping[str, str], *, is_for_tool: bool) -> ClientFile:
+    """Raises ConfigError, which names every misspelt key and every security key that this client lacks."""
+    found, problems = ClientFile({}, []), []
+    for name, value in values.items():
+        if (key := own_name(name)) in (_TOOL_KEYS if is_for_tool else KNOWN_KEYS):
+            found.settings[key] = value
+        elif key in KNOWN_KEYS or key in _HARMLESS:
+            found.ignored.append(name)
+        elif similar := get_close_matches(key, [*KNOWN_KEYS, *ALIASES], n=1, cutoff=_SIMILARITY_MIN):
+            problems.append(f"{name} is not a setting of this client; did you mean {similar[0]}?")
+        elif key.startswith(SECURITY_PREFIXES):
+            problems.append(f"{name} is not a setting of this client, and may matter for security -> remove it")
+        else:
+            found.ignored.append(name)
+    if problems:
+        raise ConfigError("\n".join(problems))
+    return found

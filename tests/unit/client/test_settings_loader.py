@@ -1,0 +1,88 @@
+import base64
+
+import pytest
+
+from client import ConfigError, load_settings
+from client.config import client_config, consumer_config, merge_settings, producer_config, share_consumer_config
+
+LOGIN = "security.protocol=SASL_SSL\nsasl.mechanisms=PLAIN\nsasl.username=shop\nsasl.password=secret\n"
+
+
+@pytest.fixture
+def file(tmp_path):
+    def write(text, name="client.properties"):
+        (tmp_path / name).write_text(f"bootstrap.servers=a:1,b:1\n{text}")
+        return tmp_path / name
+
+    return write
+
+
+def login_of(settings):
+    return base64.b64decode(settings.registry._headers.get("Authorization", "").removeprefix("Basic ")).decode()
+
+
+def test_one_file_serves_every_client_and_a_keyword_overrides_it(file, caplog):
+    settings = load_settings(file(f"{LOGIN}acks=all\ngroup.id=a\nfetch.wait.max.ms=7\nclient.dns.lookup=x"))
+    consumer = consumer_config(merge_settings(settings.consumer, {"group_id": "b"}))
+    assert (consumer.group_id, consumer.fetch_max_wait_ms, consumer.sasl_password) == ("b", 7, "secret")
+    assert producer_config(settings.producer).acks == -1
+    assert share_consumer_config(settings.share_consumer).group_id == "a"
+    assert client_config(settings.admin).sasl_username == "shop"
+    assert ("ignoring client.dns.lookup" in caplog.text, "secret" in repr(settings)) == (True, False)
+
+
+def test_the_environment_gives_client_keys_and_the_registry_and_other_variables_are_ignored():
+    settings = load_settings(
+        environment={
+            "BOOTSTRAP_SERVERS": "a:1",
+            "KAFKA_GROUP_ID": "billing",
+            "KAFKA_SSL_KEY_LOCATION": "",
+            "KAFKA_PORT": "tcp://a:1",
+            "SCHEMA_REGISTRY_URL": "http://registry.invalid",
+            "SCHEMA_REGISTRY_BASIC_AUTH_USER_INFO": "shop:a:b",
+        }
+    )
+    assert (settings.consumer, login_of(settings)) == ({"bootstrap_servers": "a:1", "group_id": "billing"}, "shop:a:b")
+
+
+@pytest.mark.parametrize(
+    ("variables", "problem"),
+    [
+        ({"KAFKA_BOOTSTRAP_SERVERS": ""}, "KAFKA_BOOTSTRAP_SERVERS is not set"),
+        ({"KAFKA_SASL_PASWORD": "x"}, "did you mean sasl.password"),
+        ({"KAFKA_SECURITY_PROTOCOL": "TLS"}, "security.protocol"),
+        ({"BLUMFELD_CLIENT_PROPERTIES": "missing.properties"}, "missing.properties cannot be read"),
+        ({}, "no schema registry is known"),
+    ],
+)
+def test_unusable_settings_are_named(variables, problem):
+    with pytest.raises(ConfigError, match=problem):
+        login_of(load_settings(environment={"KAFKA_BOOTSTRAP_SERVERS": "a:1"} | variables))
+
+
+@pytest.mark.parametrize(("servers", "password"), [("", "secret"), ("b:1", "secret"), ("b:1,other:1", None)])
+def test_only_its_own_brokers_get_the_password_of_the_file_in_the_environment(file, servers, password):
+    environment = {"BLUMFELD_CLIENT_PROPERTIES": str(file(LOGIN)), "KAFKA_BOOTSTRAP_SERVERS": servers}
+    assert load_settings(environment=environment).admin.get("sasl_password") == password
+
+
+@pytest.mark.parametrize(
+    ("url", "source", "login"),
+    [
+        ("https://a.invalid", "SASL_INHERIT", "shop:secret"),
+        ("https://a.invalid", "USER_INFO", ""),
+        ("https://a.invalid,http://b.invalid", "SASL_INHERIT", ""),
+    ],
+)
+def test_a_registry_gets_the_password_of_the_cluster_only_if_the_file_says_so_and_over_https(file, url, source, login):
+    path = file(f"{LOGIN}schema.registry.url={url}\nbasic.auth.credentials.source={source}")
+    assert login_of(load_settings(path)) == login
+    environment = {"BLUMFELD_CLIENT_PROPERTIES": str(path), "SCHEMA_REGISTRY_URL": "https://other.invalid"}
+    assert login_of(load_settings(environment=environment)) == ""
+
+
+def test_the_registry_beside_a_file_counts_only_for_the_same_brokers(file):
+    file("schema.registry.url=https://a.invalid\nbasic.auth.user.info=own:login", "registry-client.properties")
+    assert login_of(load_settings(file(LOGIN))) == "own:login"
+    with pytest.raises(ConfigError, match="no schema registry"):
+        login_of(load_settings(file("bootstrap.servers=other:1")))
