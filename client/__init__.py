@@ -54,8 +54,10 @@ if TYPE_CHECKING:
     from client.consumer.subscription import SubscriptionPattern as SubscriptionPattern
     from client.errors import AbortableError as AbortableError
     from client.errors import AuthenticationError as AuthenticationError
+    from client.errors import BadRecord as BadRecord
     from client.errors import ClientError as ClientError
     from client.errors import FatalError as FatalError
+    from client.errors import RetryLater as RetryLater
     from client.group.membership import Identity as Identity
     from client.network.metadata import Broker as Broker
     from client.network.metadata import ClusterDescription as ClusterDescription
@@ -143,7 +145,7 @@ _MODULES = {
     "client.consumer.health": ("ConsumerHealth", "PartitionHealth"),
     "client.consumer.record_reader": ("ConsumerRecord",),
     "client.consumer.subscription": ("RebalanceListener", "SubscriptionPattern"),
-    "client.errors": ("AbortableError", "AuthenticationError", "ClientError", "FatalError"),
+    "client.errors": ("AbortableError", "AuthenticationError", "BadRecord", "ClientError", "FatalError", "RetryLater"),
     "client.group.membership": ("Identity",),
     "client.network.metadata": ("Broker", "ClusterDescription", "PartitionMetadata", "TopicMetadata"),
     "client.offsets": ("OffsetAndMetadata", "OffsetAndTimestamp"),

@@ -7,7 +7,8 @@ record have no ticket, so gaps block nothing.
 
 from collections import deque
 from collections.abc import Callable, Iterable
-from itertools import chain
+from itertools import chain, groupby
+from operator import itemgetter
 from types import TracebackType
 from typing import Any, Self
 
@@ -62,6 +63,10 @@ class TrackedRecord(ConsumerRecord[Any, Any]):
         ticket.is_acknowledged = True
         if (notify := ticket.on_acknowledged) is not None:
             notify()
+
+    def accept_before(self, offset: int) -> None:
+        """For a ticket of `track_firsts`: acknowledge the records before `offset`, which one of the others has."""
+        self._ticket.offset = offset
 
     def __enter__(self) -> Self:
         self._ticket.has_failed = False
@@ -159,6 +164,13 @@ class Acknowledgements:
             tracked.append(copy)
         return tracked
 
+    def track_firsts(self, records: list[ConsumerRecord]) -> list[ConsumerRecord]:
+        """Like `track`, but only the first record of each partition gets a ticket, which stands for them all."""
+        tracked: list[ConsumerRecord] = []
+        for run in split_by_partition(records):
+            tracked += self.track(run[:1]) + run[1:]
+        return tracked
+
     def room(self, partition: TopicPartition, position: int) -> int:
         """Return how many records from `position` on may be tracked. Those that are read again get new tickets."""
         window = self._windows.get(partition) or self._windows.setdefault(partition, _Window())
@@ -213,3 +225,10 @@ class Acknowledgements:
         """The tickets stay, because the program may still ask for `consumed()`."""
         for window in self._windows.values():
             window.ownership.has_ended = True
+
+
+def split_by_partition(records: list[ConsumerRecord]) -> list[list[ConsumerRecord]]:
+    """Split the records of one poll, which has those of each partition together. Most polls have one partition."""
+    if records and records[0][:2] == records[-1][:2]:
+        return [records]
+    return [list(run) for _, run in groupby(records, itemgetter(0, 1))]

@@ -4,8 +4,9 @@ from copy import copy
 from typing import Any, Literal
 
 from client.consumer.record_reader import ConsumerRecord
-from client.errors import ClientError
+from client.errors import ClientError, RetryLater
 from client.serializers import SerializationContext, converter
+from client.wording import describe_exception
 from cluster.errors import ErrorCode
 
 
@@ -24,12 +25,14 @@ class RecordDecoder:
             "value": converter("value_deserializer", value_deserializer, "deserialize"),
         }
         self._advice = advice
+        self._is_for_run = False
         #: Whether records stay as they are.
         self.is_identity = key_deserializer is None and value_deserializer is None
 
-    def with_advice(self, advice: str) -> "RecordDecoder":
+    def for_run(self) -> "RecordDecoder":
+        """Return a decoder that raises RetryLater for an outage."""
         other = copy(self)
-        other._advice = advice
+        other._advice, other._is_for_run = "check the record's producer and the deserializer", True
         return other
 
     def decode(self, record: ConsumerRecord) -> ConsumerRecord[Any, Any]:
@@ -44,7 +47,9 @@ class RecordDecoder:
         try:
             return deserialize(data, SerializationContext(record.topic, field, record.headers))
         except Exception as cause:
-            if _is_outage(cause):
+            if isinstance(cause, ConnectionError | TimeoutError | RetryLater) or _is_registry_outage(cause):
+                if self._is_for_run:
+                    raise RetryLater(f"the {field} cannot be deserialized: {describe_exception(cause)}") from cause
                 raise
             error = DeserializationError(
                 ErrorCode.INVALID_RECORD,
@@ -56,11 +61,10 @@ class RecordDecoder:
             raise error from cause
 
 
-def _is_outage(error: Exception) -> bool:
-    """Return whether a service of the deserializer has failed. The record may then be valid, and is not to skip."""
+def _is_registry_outage(error: BaseException) -> bool:
+    """Return whether a schema registry has failed or refused the client. The record may then be valid."""
     # Imported late because it loads an HTTP client.
     from client.schemas.registry import SchemaRegistryError
 
-    if isinstance(error, SchemaRegistryError):
-        return error.status != 404
-    return isinstance(error, ConnectionError | TimeoutError)
+    # Only a registry's own 404 has a longer code. A proxy without a backend may also respond with that status.
+    return isinstance(error, SchemaRegistryError) and (error.status != 404 or error.error_code == 404)

@@ -5,17 +5,20 @@ the loop replaces and never changes.
 """
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
-from typing import Literal
+from dataclasses import asdict, dataclass
+from typing import Any, Literal
 
 from client.config import ConsumerConfig
 from client.consumer.commits import Commits
+from client.consumer.end_offsets import EndOffsets
 from client.consumer.fetcher import Fetcher, FetchStatus
 from client.consumer.open_records import OpenRecords
 from client.consumer.progress import Progress
 from client.consumer.ready_records import ReadyRecords
+from client.consumer.run.totals import RunTotals
 from client.errors import disconnected, timed_out
 from client.network.missing_topics import MissingTopics
+from client.wording import describe_exception
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from cluster.seams import Clock
@@ -23,9 +26,10 @@ from cluster.seams import Clock
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PartitionHealth:
-    """`lag` counts the offsets from the oldest open record, or else from the position, to the end at the last fetch.
+    """`lag` counts the offsets from the oldest open record, or else from the position, to the end of the partition.
 
-    It is None while either is unknown. A partition that is paused, or has enough records buffered, is not fetched.
+    It is None while either is unknown. A partition that is paused, or has enough records buffered, is not fetched; with
+    group.id, its end is then looked up every few seconds.
     `oldest_open_offset` is the first record that was returned and is not acknowledged, with explicit acknowledgement
     or `run`. Commits have stopped at that record for `oldest_open_age_ms`.
     """
@@ -43,6 +47,9 @@ class ConsumerHealth:
 
     `membership` is "none" without a subscription, "joining" during a rebalance or after a lost membership, "stable"
     with a final assignment, "unknown" while the coordinator does not respond, and "failed" after a fatal error.
+
+    The counts cover all runs of this consumer: the records whose handler has returned, those that have needed a retry,
+    and those that were written to the dead-letter topic.
     """
 
     trouble: KafkaError | None
@@ -50,12 +57,31 @@ class ConsumerHealth:
     fetch_age_ms: int | None
     commit_age_ms: int | None
     partitions: Mapping[TopicPartition, PartitionHealth]
+    handled_records: int
+    retried_records: int
+    dead_records: int
+
+    def to_dict(self) -> dict[str, Any]:
+        """Return the snapshot for `json.dumps`: `trouble` is text or None, and `partitions` is a list."""
+        return {
+            "healthy": self.trouble is None,
+            "trouble": None if self.trouble is None else str(self.trouble),
+            "membership": self.membership,
+            "fetch_age_ms": self.fetch_age_ms,
+            "commit_age_ms": self.commit_age_ms,
+            "handled_records": self.handled_records,
+            "retried_records": self.retried_records,
+            "dead_records": self.dead_records,
+            "partitions": [each._asdict() | asdict(self.partitions[each]) for each in sorted(self.partitions)],
+        }
 
 
-def closed_health(run_trouble: KafkaError | None) -> ConsumerHealth:
-    """An exception that ends a worker's thread or task closes its consumer, while the process may keep running."""
-    trouble = run_trouble or disconnected("", "the consumer is closed", "create a new one")
-    return ConsumerHealth(trouble=trouble, membership="none", fetch_age_ms=None, commit_age_ms=None, partitions={})
+def _ended_run_trouble(failure: BaseException | None) -> KafkaError:
+    """A `run` in a background task or thread may end without the program's knowledge."""
+    if isinstance(failure, KafkaError):
+        return failure
+    reason = "run() has ended" if failure is None else f"run() has failed: {describe_exception(failure)}"
+    return disconnected("", reason, "call run() again, or close the consumer")
 
 
 @dataclass(slots=True)
@@ -66,6 +92,9 @@ class PollActivity:
     last_ms: int = 0
     #: The polls that are waiting for records.
     waiting_count: int = 0
+    #: Whether `run` has ended or was refused, and with which exception, until the program reads again.
+    has_run_ended: bool = False
+    run_failure: BaseException | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,8 +108,27 @@ class HealthReporter:
     open_records: OpenRecords
     missing_topics: MissingTopics
     polls: PollActivity
+    end_offsets: EndOffsets
+    totals: RunTotals
+
+    def report_closed(self) -> ConsumerHealth:
+        """An exception that ends a worker's thread or task closes its consumer, while the process may keep running."""
+        failure = self.polls.run_failure
+        closed = disconnected("", "the consumer is closed", "create a new one")
+        return ConsumerHealth(
+            trouble=closed if failure is None else _ended_run_trouble(failure),
+            membership="none",
+            fetch_age_ms=None,
+            commit_age_ms=None,
+            partitions={},
+            **self._counts(),
+        )
+
+    def _counts(self) -> dict[str, int]:
+        return {name: getattr(self.totals, name) for name in ("handled_records", "retried_records", "dead_records")}
 
     def report(self, run_trouble: KafkaError | None) -> ConsumerHealth:
+        """`run_trouble` is an effect, which is reported unless a cause is known."""
         statuses, next_offsets = self.fetcher.statuses(), self.ready.next_offsets()
         now_ms, session = self.clock.now_ms(), self.commits.session
         partitions = {
@@ -89,11 +137,12 @@ class HealthReporter:
         }
         troubles = self._troubles(statuses, next_offsets, partitions, now_ms)
         return ConsumerHealth(
-            trouble=run_trouble or next(filter(None, troubles), None),
+            trouble=next(filter(None, troubles), run_trouble),
             membership="none" if session is None else session.state(now_ms),
             fetch_age_ms=_age_ms(self.fetcher.fetched_ms, now_ms),
             commit_age_ms=_age_ms(self.commits.committed_ms, now_ms),
             partitions=partitions,
+            **self._counts(),
         )
 
     def _partition(
@@ -101,8 +150,9 @@ class HealthReporter:
     ) -> PartitionHealth:
         oldest = None if position is None else self.progress.peek_oldest_open(partition, position)
         first = position if oldest is None else oldest
+        end = self.end_offsets.latest(partition, status)
         return PartitionHealth(
-            lag=None if first is None or status.end_offset is None else max(0, status.end_offset - first),
+            lag=None if first is None or end is None else max(0, end - first),
             fetch_age_ms=_age_ms(status.fetched_ms, now_ms),
             is_paused=status.is_paused,
             oldest_open_offset=oldest,
@@ -117,6 +167,8 @@ class HealthReporter:
         now_ms: int,
     ) -> Iterator[KafkaError | None]:
         """Yield causes before their effects."""
+        if self.polls.has_run_ended:
+            yield _ended_run_trouble(self.polls.run_failure)
         if (session := self.commits.session) is not None:
             yield session.trouble(now_ms)
         yield self.missing_topics.trouble

@@ -11,9 +11,7 @@ import threading
 from collections.abc import Callable
 from typing import Any, Final
 
-from client.consumer.decoder import RecordDecoder
-from client.consumer.record_reader import ConsumerRecord
-from client.consumer.run.handlers import UnusableHandler
+from client.consumer.run.handlers import Steps, UnusableHandler
 from client.consumer.run.worker import worker_of_handler
 from client.threads import Handoff
 
@@ -31,19 +29,19 @@ class HandlerThreads:
 
     is_cancellable = False
 
-    def __init__(self, function: Callable[[ConsumerRecord[Any, Any]], object], decoder: RecordDecoder) -> None:
+    def __init__(self, function: Callable[[Any], object], steps: Steps) -> None:
         self._function = function
-        self._decoder = decoder
+        self._decode, self._span = steps
         self._loop = asyncio.get_running_loop()
         #: The context of the thread that has called `run`.
         self._context = contextvars.copy_context()
         #: None ends a thread.
-        self._calls: queue.Queue[tuple[ConsumerRecord, _Outcome] | None] = queue.Queue()
+        self._calls: queue.Queue[tuple[Any, _Outcome] | None] = queue.Queue()
         self._outcomes: Handoff[tuple[_Outcome, BaseException | None]] = Handoff(self._loop, self._on_outcome)
         self._thread_count = 0
         self._busy_count = 0
 
-    async def call(self, record: ConsumerRecord) -> None:
+    async def call(self, item: Any) -> None:
         if self._thread_count == 0:
             self._context.run(worker_of_handler.set, worker_of_handler.get())
         if self._busy_count == self._thread_count:
@@ -54,7 +52,7 @@ class HandlerThreads:
             self._thread_count += 1
         self._busy_count += 1
         outcome: _Outcome = self._loop.create_future()
-        self._calls.put((record, outcome))
+        self._calls.put((item, outcome))
         if (error := await outcome) is not None:
             raise error
 
@@ -71,9 +69,13 @@ class HandlerThreads:
         while (call := self._calls.get()) is not None:
             self._outcomes.put((call[1], self._context.copy().run(self._handle, call[0])))
 
-    def _handle(self, record: ConsumerRecord) -> BaseException | None:
+    def _handle(self, item: Any) -> BaseException | None:
         try:
-            result = self._function(record if self._decoder.is_identity else self._decoder.decode(record))
+            if self._span is None:
+                result = self._call_function(item)
+            else:
+                with self._span(item):
+                    result = self._call_function(item)
         except BaseException as error:
             return error
         if result is None or not (
@@ -83,3 +85,6 @@ class HandlerThreads:
         if inspect.iscoroutine(result):
             result.close()
         return UnusableHandler(NOT_BLOCKING)
+
+    def _call_function(self, item: Any) -> object:
+        return self._function(item if self._decode is None else self._decode(item))

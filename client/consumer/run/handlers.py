@@ -1,9 +1,13 @@
-"""Calls the handler of `run` with a deserialized record, and refuses a result that shows that no work was done."""
+"""Calls the handler of `run` with a deserialized record or batch, and refuses a result that shows no work was done."""
 
 import inspect
 from collections.abc import Awaitable, Callable
-from typing import Any, Protocol
+from contextlib import AbstractContextManager
+from functools import partial
+from types import CoroutineType
+from typing import Any, NamedTuple, Protocol
 
+from client.config import ConsumerConfig
 from client.consumer.decoder import RecordDecoder
 from client.consumer.record_reader import ConsumerRecord
 
@@ -16,23 +20,56 @@ class Handler(Protocol):
     #: Whether cancelling a call ends its work.
     is_cancellable: bool
 
-    def call(self, record: ConsumerRecord) -> Awaitable[object]:
-        """Deserialize and handle a record. Raises what the deserializer or the handler raises."""
+    def call(self, item: Any) -> Awaitable[object]:
+        """Deserialize and handle a record or a batch. Raises what the deserializer or the handler raises."""
 
     def close(self) -> None:
         """No call follows."""
 
 
+class Steps(NamedTuple):
+    """What is done with a record or a batch around its handler. None stands for nothing."""
+
+    decode: Callable[[Any], Any] | None
+    span: Callable[[Any], AbstractContextManager[None]] | None
+
+
+def steps_of(config: ConsumerConfig, decoder: RecordDecoder, *, takes_batches: bool) -> Steps:
+    """Raises ConfigError if tracing lacks its package."""
+    span: Callable[[Any], AbstractContextManager[None]] | None = None
+    if config.enable_tracing:
+        # Imported late because it needs an optional package.
+        from client.tracing import Tracing
+
+        tracing = Tracing(config, config.group_id)
+        span = tracing.processing_batch if takes_batches else tracing.processing
+    if takes_batches:
+        return Steps(partial(_decode_batch, decoder), span)
+    return Steps(None if decoder.is_identity else decoder.decode, span)
+
+
+def _decode_batch(decoder: RecordDecoder, records: list[ConsumerRecord]) -> list[ConsumerRecord[Any, Any]]:
+    """The handler may change its list."""
+    return records.copy() if decoder.is_identity else list(map(decoder.decode, records))
+
+
 class CoroutineHandler:
     is_cancellable = True
 
-    def __init__(self, function: Callable[[ConsumerRecord[Any, Any]], object], decoder: RecordDecoder) -> None:
+    def __init__(self, function: Callable[[Any], object], steps: Steps) -> None:
         self._function = function
-        self._decoder = decoder
+        self._decode, self._span = steps
 
-    def call(self, record: ConsumerRecord) -> Awaitable[object]:
-        result = self._function(record if self._decoder.is_identity else self._decoder.decode(record))
-        if not inspect.isawaitable(result):
+    def call(self, item: Any) -> Awaitable[object]:
+        return self._start(item) if self._span is None else self._call_in(self._span(item), item)
+
+    async def _call_in(self, span: AbstractContextManager[None], item: Any) -> None:
+        with span:
+            await self._start(item)
+
+    def _start(self, item: Any) -> Awaitable[object]:
+        result = self._function(item if self._decode is None else self._decode(item))
+        if type(result) is not CoroutineType and not inspect.isawaitable(result):
             raise UnusableHandler(
                 f"the handler has returned {type(result).__name__}, which cannot be awaited: "
                 "define it with `async def`, or use blumfeld.sync.Consumer, which runs handlers in threads"

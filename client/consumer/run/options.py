@@ -2,12 +2,15 @@
 
 import inspect
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Final, Literal, get_args
 
 from client.arguments import check_integer, check_name, wrong_type
 from client.config import ConsumerConfig
+from cluster.config.addresses import parse_endpoint
 from cluster.config.values import INT_MAX, ConfigError
+from cluster.ids import Endpoint
 
 #: The records that run one at a time: those with the same key, those of the same partition, or none.
 Order = Literal["key", "partition", "none"]
@@ -16,6 +19,18 @@ BUFFER_BYTES: Final = 64 * 2**20
 
 
 @dataclass(frozen=True, slots=True)
+class Batching:
+    """See `Consumer.run_batches`. The constructor raises TypeError or ValueError."""
+
+    max_records: int
+    max_wait_ms: int
+
+    def __post_init__(self) -> None:
+        check_integer("max_records", self.max_records, 1, INT_MAX)
+        check_integer("max_wait_ms", self.max_wait_ms, 0, INT_MAX)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class RunOptions:
     """See `Consumer.run`. The constructor raises TypeError or ValueError."""
 
@@ -25,7 +40,12 @@ class RunOptions:
     backoff_ms: int
     backoff_max_ms: int
     dead_letter_topic: str | None
+    dead_letters_in_a_row: int
     buffer_bytes: int
+    stall_ms: int
+    health_listener: str | None
+    #: None if the handler takes single records.
+    batching: Batching | None = None
 
     def __post_init__(self) -> None:
         check_integer("concurrency", self.concurrency, 1, INT_MAX)
@@ -33,6 +53,10 @@ class RunOptions:
         check_integer("backoff_max_ms", self.backoff_max_ms, 0, INT_MAX)
         check_integer("backoff_ms", self.backoff_ms, 0, INT_MAX)
         check_integer("buffer_bytes", self.buffer_bytes, 1)
+        check_integer("dead_letters_in_a_row", self.dead_letters_in_a_row, 1, INT_MAX)
+        check_integer("stall_ms", self.stall_ms, 1)
+        if self.health_listener is not None:
+            health_endpoint(self.health_listener)
         if self.backoff_ms > self.backoff_max_ms:
             raise ValueError(f"backoff_ms is {self.backoff_ms}: raise backoff_max_ms from {self.backoff_max_ms} too")
         if self.order not in get_args(Order):
@@ -43,6 +67,17 @@ class RunOptions:
                 raise ValueError("dead_letter_topic is empty: name a topic, or pass None")
 
 
+def health_endpoint(listener: object) -> Endpoint:
+    """Raises TypeError or ValueError."""
+    expected = 'host:port, such as "127.0.0.1:8080", or ":8080" for all addresses'
+    if not isinstance(listener, str):
+        raise wrong_type("health_listener", expected, listener)
+    with suppress(ConfigError):
+        if (endpoint := parse_endpoint(listener, "health_listener")).port:
+            return endpoint
+    raise ValueError(f"health_listener must be {expected}, not {listener!r}")
+
+
 def check_handler(handler: Callable[..., Any]) -> None:
     """Raise TypeError for a handler that would fail for every record."""
     if not callable(handler):
@@ -51,7 +86,7 @@ def check_handler(handler: Callable[..., Any]) -> None:
         # A decorator may supply some of the arguments of the function that it wraps.
         inspect.signature(handler, follow_wrapped=False).bind(None)
     except TypeError as error:
-        raise TypeError(f"handler must take one argument, the record: {error}") from None
+        raise TypeError(f"handler must take one argument, the record or the batch: {error}") from None
     except ValueError:
         # Some built-in functions have no signature.
         pass

@@ -1,71 +1,57 @@
-"""Decides which record's handler runs next, and what follows a failure. No I/O: the caller passes in the time.
+"""Decides which job runs next, and what follows a failure. No I/O: the caller passes in the time.
 
-Records that must run one at a time share a lane. The first job of a lane is ready, running or waiting for a retry, and
-the others wait behind it. Of the ready jobs, the oldest runs first, so that commits advance.
+This module has what single records and batches share: the retries, and the limit of memory. `RecordScheduler` and
+`BatchScheduler` have the queues.
 """
 
-from collections import deque
-from collections.abc import Collection, Hashable, Iterable
+from abc import ABC, abstractmethod
+from collections.abc import Collection, Sequence
 from enum import Enum, auto
-from heapq import heapify, heappop, heappush
-from itertools import groupby
-from operator import itemgetter
+from heapq import heappop, heappush
 from typing import Final
 
 from client.consumer.record_reader import ConsumerRecord
+from client.consumer.run.dead_letter_limit import DeadLetterLimit
+from client.consumer.run.jobs import Failures, Job
 from client.consumer.run.options import RunOptions
+from client.consumer.run.outcomes import Failure
+from client.consumer.run.totals import RunTotals
 from client.network.retry import backoff_ms
 from cluster.ids import TopicPartition
 
 #: About what the Python objects of a queued record, and of each of its headers, add to its bytes.
 RECORD_OVERHEAD_BYTES: Final = 600
-_HEADER_OVERHEAD_BYTES: Final = 150
-
-
-class Job:
-    """A record, from its poll until it is finished or dropped."""
-
-    __slots__ = ("attempts", "is_revoked", "lane", "number", "partition", "record", "size_bytes", "started_ms")
-
-    def __init__(
-        self, record: ConsumerRecord, partition: tuple[str, int], number: int, lane: Hashable, size_bytes: int
-    ) -> None:
-        self.record = record
-        self.partition = partition
-        #: Increases in the order of the polls.
-        self.number = number
-        #: None if the job waits for no other.
-        self.lane = lane
-        self.size_bytes = size_bytes
-        #: The attempts that have started.
-        self.attempts = 0
-        #: When the first attempt has started.
-        self.started_ms = 0
-        #: Whether the partition was revoked while the job was running.
-        self.is_revoked = False
+HEADER_OVERHEAD_BYTES: Final = 150
+#: Retries without a limit are at least so far apart, also with a backoff of 0.
+_UNLIMITED_BACKOFF_MS_MIN: Final = 100
 
 
 class AfterFailure(Enum):
     #: The job waits for its next attempt, and its lane waits for the job.
     RETRY = auto()
+    #: The same, but only because of `DeadLetterLimit`.
+    HOLD = auto()
+    #: The batch has ended, and its halves are the next jobs.
+    SPLIT = auto()
     #: The job has ended, and its record stays unacknowledged for the partition's next owner.
     DROP = auto()
-    #: The job has no retries left, and still counts as running. Call `finish`, after a dead letter or after `stop`.
+    #: The job has one record, and still counts as running. Call `finish`, after a dead letter or after `stop`.
     GIVE_UP = auto()
 
 
-class Scheduler:
-    def __init__(self, options: RunOptions) -> None:
+class Scheduler(ABC):
+    def __init__(self, options: RunOptions, totals: RunTotals) -> None:
         self._options = options
+        self._totals = totals
+        self._limit = DeadLetterLimit(options.dead_letters_in_a_row, totals)
         self._next_number = 0
-        #: The jobs behind the first one of each lane, or None if there are none. An empty lane has no entry.
-        self._lanes: dict[Hashable, deque[Job] | None] = {}
-        #: Heaps, by the job's number and by the time of the retry.
-        self._ready: list[tuple[int, Job]] = []
-        self._retries: list[tuple[int, int, Job]] = []
-        #: An ordered set of at most `concurrency` jobs.
+        self._next_turn = 0
+        #: A heap, by the time of the retry. Each entry also says whether the job is held.
+        self._retries: list[tuple[int, int, bool, Job]] = []
+        #: Ordered sets: of at most `concurrency` jobs, and of the jobs that have failed and not ended.
         self.running: dict[Job, None] = {}
-        #: The size of all jobs, including the running ones of revoked partitions.
+        self.failing: dict[Job, None] = {}
+        #: The size of the records that are queued or running.
         self.size_bytes = 0
         self._partition_bytes: dict[tuple[str, int], int] = {}
         #: The number of assigned partitions, at least 1.
@@ -75,6 +61,121 @@ class Scheduler:
         #: Set when a refused partition may have room again. The caller resets it.
         self.has_new_room = False
         self.is_stopped = False
+
+    # The queues.
+
+    @abstractmethod
+    def add(self, records: list[ConsumerRecord], unwanted: Sequence[ConsumerRecord], now_ms: int) -> None:
+        """Queue the records of a poll, which are not deserialized. Acknowledge those that are also in `unwanted`."""
+
+    @property
+    @abstractmethod
+    def ready_count(self) -> int:
+        """The number of jobs that wait only for a free slot."""
+
+    @abstractmethod
+    def start_next(self, now_ms: int) -> Job | None:
+        """Return the job to run now, if any. Report its outcome with `on_succeeded`, `on_failed` or `finish`."""
+
+    @abstractmethod
+    def finish(self, job: Job, *, is_done: bool) -> None:
+        """End a running job. If it is done, acknowledge its records."""
+
+    @abstractmethod
+    def _make_ready(self, job: Job, *, is_held: bool) -> None:
+        """The job's retry is due."""
+
+    @abstractmethod
+    def _drop(self, partitions: frozenset[tuple[str, int]]) -> None:
+        """Drop the records of these partitions that are not running."""
+
+    def revoke(self, partitions: Collection[TopicPartition]) -> None:
+        """Drop the jobs of these partitions that are not running. A running job keeps its lane until it ends."""
+        revoked = frozenset(partitions)
+        for job in self.running:
+            job.is_revoked |= job.is_in(revoked)
+        self._drop(revoked)
+
+    def stop(self) -> None:
+        """Drop all jobs that are not running, and take no more."""
+        self.is_stopped = True
+        self._drop(frozenset(self._partition_bytes))
+
+    def started_by(self, time_ms: int) -> list[Job]:
+        """Return the jobs that had started by then, and have not ended. Any thread may call it."""
+        return [job for job in self.running.copy() | self.failing.copy() if job.started_ms <= time_ms]
+
+    # Outcomes.
+
+    @property
+    def is_holding(self) -> bool:
+        return self._limit.is_holding
+
+    def on_succeeded(self, job: Job) -> bool:
+        """Return whether `next_due_ms` may have changed."""
+        self.finish(job, is_done=True)
+        limit = self._limit
+        if job.turn > limit.succeeded_turn and job.failures is None:
+            limit.succeeded_turn = job.turn
+        if (self.failing or self._totals.dead_letters_in_a_row) and limit.on_success(job):
+            # An attempt that is in flight, or that meets a dependency that is only starting, must not be the last.
+            for each in self.failing:
+                assert each.failures is not None
+                each.failures.total = each.failures.unexplained = 0
+            retries, self._retries = self._retries, []
+            self._resume([entry[-1] for entry in retries])
+            return True
+        return False
+
+    def _resume(self, waiting: list[Job]) -> None:
+        """The outage is over, so the jobs that waited for a retry need not wait any longer."""
+        for job in waiting:
+            self._make_ready(job, is_held=False)
+
+    def on_failed(self, job: Job, failure: Failure, now_ms: int, chance: float) -> AfterFailure:
+        """`chance` is a random number in [0, 1), for the jitter of the backoff."""
+        options, failures = self._options, job.failures or Failures()
+        job.failures, self.failing[job] = failures, None
+        failures.total += 1
+        is_held = False
+        if failure is Failure.UNEXPLAINED:
+            failures.unexplained += 1
+            if not failures.was_unexplained:
+                failures.was_unexplained = True
+                self._limit.on_first_failure(job)
+            if failures.unexplained > options.retries and not job.is_revoked:
+                if options.dead_letter_topic is None or self._limit.may_give_up(job):
+                    return AfterFailure.GIVE_UP
+                is_held = True
+        elif failure is Failure.BAD_RECORD and not job.is_revoked:
+            return AfterFailure.GIVE_UP
+        if job.is_revoked or self.is_stopped:
+            self.finish(job, is_done=False)
+            return AfterFailure.DROP
+        del self.running[job]
+        if job.attempts == 1:
+            self._totals.retried_records += len(job.records)
+        delay_ms = round(backoff_ms(failures.total, options.backoff_ms, options.backoff_max_ms, chance))
+        least_ms = _UNLIMITED_BACKOFF_MS_MIN if is_held or failure is Failure.OUTAGE else 0
+        due_ms = now_ms + max(least_ms, min(delay_ms, options.backoff_max_ms))
+        heappush(self._retries, (due_ms, job.number, is_held, job))
+        return AfterFailure.HOLD if is_held else AfterFailure.RETRY
+
+    def _forget_failures(self, job: Job) -> None:
+        self.failing.pop(job, None)
+        self._limit.on_ended(job)
+
+    @property
+    def next_due_ms(self) -> int | None:
+        """The time at which to call `on_time`."""
+        return self._retries[0][0] if self._retries else None
+
+    def on_time(self, now_ms: int) -> None:
+        while self._retries and self._retries[0][0] <= now_ms:
+            _, _, is_held, job = heappop(self._retries)
+            self._make_ready(job, is_held=is_held)
+
+    # Memory.
 
     def has_room(self, partition: TopicPartition) -> bool:
         """Whether to poll more records of a partition. Each gets an equal share, so that none starves the others."""
@@ -88,119 +189,17 @@ class Scheduler:
         """Any thread may call it."""
         return partition in self._partition_bytes
 
-    def add(self, records: Iterable[ConsumerRecord]) -> None:
-        """Queue records, which are not deserialized."""
-        for partition, run in () if self.is_stopped else groupby(records, itemgetter(0, 1)):
-            added_bytes = self._add_to_partition(partition, run)
-            self.size_bytes += added_bytes
-            self._partition_bytes[partition] = self._partition_bytes.get(partition, 0) + added_bytes
+    def _reserve(self, partition: tuple[str, int], size_bytes: int) -> None:
+        self.size_bytes += size_bytes
+        self._partition_bytes[partition] = self._partition_bytes.get(partition, 0) + size_bytes
 
-    def _add_to_partition(self, partition: tuple[str, int], records: Iterable[ConsumerRecord]) -> int:
-        """Return the size of the new jobs."""
-        order, lanes, added_bytes = self._options.order, self._lanes, 0
-        for record in records:
-            size_bytes = RECORD_OVERHEAD_BYTES + len(record.key or b"") + len(record.value or b"")
-            for name, value in record.headers:
-                size_bytes += _HEADER_OVERHEAD_BYTES + len(name) + len(value or b"")
-            added_bytes += size_bytes
-            lane = record.key if order == "key" else partition if order == "partition" else None
-            job = Job(record, partition, self._next_number, lane, size_bytes)
-            self._next_number += 1
-            if lane not in lanes:
-                heappush(self._ready, (job.number, job))
-                if lane is not None:
-                    lanes[lane] = None
-            elif (waiting := lanes[lane]) is None:
-                lanes[lane] = deque([job])
-            else:
-                waiting.append(job)
-        return added_bytes
-
-    @property
-    def ready_count(self) -> int:
-        return len(self._ready)
-
-    def start_next(self, now_ms: int) -> Job | None:
-        """Return the job to run now, if any. Report its outcome with `finish` or `on_failed`."""
-        if not self._ready or len(self.running) >= self._options.concurrency:
-            return None
-        job = heappop(self._ready)[1]
-        if not job.attempts:
-            job.started_ms = now_ms
-        job.attempts += 1
-        self.running[job] = None
-        return job
-
-    def started_by(self, time_ms: int) -> list[Job]:
-        """Return the jobs that had started by then, and are running or wait for a retry. Any thread may call it."""
-        jobs = [*self.running.copy(), *(entry[-1] for entry in self._retries.copy())]
-        return [job for job in jobs if job.started_ms <= time_ms]
-
-    def finish(self, job: Job) -> None:
-        del self.running[job]
-        self._release(job)
-        self._advance(job.lane)
-
-    def on_failed(self, job: Job, now_ms: int, chance: float, *, may_give_up: bool = True) -> AfterFailure:
-        """`chance` is a random number in [0, 1), for the jitter of the backoff."""
-        options = self._options
-        if may_give_up and job.attempts > options.retries and not job.is_revoked:
-            return AfterFailure.GIVE_UP
-        if job.is_revoked or self.is_stopped:
-            self.finish(job)
-            return AfterFailure.DROP
-        del self.running[job]
-        delay_ms = backoff_ms(job.attempts, options.backoff_ms, options.backoff_max_ms, chance)
-        heappush(self._retries, (now_ms + min(round(delay_ms), options.backoff_max_ms), job.number, job))
-        return AfterFailure.RETRY
-
-    @property
-    def next_retry_ms(self) -> int | None:
-        """The time at which to call `on_time`."""
-        return self._retries[0][0] if self._retries else None
-
-    def on_time(self, now_ms: int) -> None:
-        while self._retries and self._retries[0][0] <= now_ms:
-            heappush(self._ready, heappop(self._retries)[1:])
-
-    def revoke(self, partitions: Collection[TopicPartition]) -> None:
-        """Drop the jobs of these partitions that are not running. A running job keeps its lane until it ends."""
-        revoked = frozenset(partitions)
-        for job in self.running:
-            job.is_revoked |= job.partition in revoked
-        self._drop(revoked)
-
-    def stop(self) -> None:
-        """Drop all jobs that are not running, and take no more."""
-        self.is_stopped = True
-        self._drop(frozenset(self._partition_bytes))
-
-    def _drop(self, partitions: frozenset[tuple[str, int]]) -> None:
-        if partitions.isdisjoint(self._partition_bytes):
-            return
-        for lane, waiting in self._lanes.items():
-            if waiting:
-                self._lanes[lane] = deque(job for job in waiting if job.partition not in partitions)
-                for job in waiting:
-                    if job.partition in partitions:
-                        self._release(job)
-        firsts = [entry[-1] for entry in self._ready] + [entry[-1] for entry in self._retries]
-        self._ready = [entry for entry in self._ready if entry[-1].partition not in partitions]
-        self._retries = [entry for entry in self._retries if entry[-1].partition not in partitions]
-        heapify(self._ready)
-        heapify(self._retries)
-        for job in firsts:
-            if job.partition in partitions:
-                self._release(job)
-                self._advance(job.lane)
-
-    def _release(self, job: Job) -> None:
-        self.size_bytes -= job.size_bytes
-        if rest_bytes := self._partition_bytes[job.partition] - job.size_bytes:
-            self._partition_bytes[job.partition] = rest_bytes
+    def _release(self, partition: tuple[str, int], size_bytes: int) -> None:
+        self.size_bytes -= size_bytes
+        if rest_bytes := self._partition_bytes[partition] - size_bytes:
+            self._partition_bytes[partition] = rest_bytes
         else:
-            del self._partition_bytes[job.partition]
-        for limit in (job.partition, None) if self._refused else ():
+            del self._partition_bytes[partition]
+        for limit in (partition, None) if self._refused else ():
             if limit in self._refused and not self._is_full(limit):
                 self._refused.remove(limit)
                 self.has_new_room = True
@@ -208,13 +207,3 @@ class Scheduler:
     def _is_full(self, partition: tuple[str, int] | None) -> bool:
         used_bytes = self._partition_bytes.get(partition, 0) * self.partition_count if partition else self.size_bytes
         return used_bytes >= self._options.buffer_bytes
-
-    def _advance(self, lane: Hashable) -> None:
-        """The first job of the lane has ended."""
-        if lane is None:
-            return
-        if waiting := self._lanes[lane]:
-            job = waiting.popleft()
-            heappush(self._ready, (job.number, job))
-        else:
-            del self._lanes[lane]

@@ -1,4 +1,4 @@
-"""Runs a handler for each record of a consumer: polls, starts the jobs that `Scheduler` chooses, and acknowledges.
+"""Runs a handler for the records of a consumer: polls, starts the jobs that `Scheduler` chooses, and reports on them.
 
 The polling task never waits for a handler. Each handler runs in a slot, which is a task that takes jobs until none is
 ready. The consumer asks the worker, as its `RecordHolder`, before it returns records and gives up partitions.
@@ -6,22 +6,29 @@ ready. The consumer asks the worker, as its `RecordHolder`, before it returns re
 
 import asyncio
 import sys
-from collections.abc import Awaitable, Collection, Iterator
+from collections.abc import Awaitable, Callable, Collection, Iterator
 from contextvars import ContextVar
+from itertools import islice
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from client.config import ConsumerConfig
+from client.consumer.health import ConsumerHealth
 from client.consumer.record_reader import ConsumerRecord
+from client.consumer.run.batch_scheduler import BatchScheduler
 from client.consumer.run.handlers import Handler, UnusableHandler
+from client.consumer.run.jobs import Job
 from client.consumer.run.options import RunOptions
-from client.consumer.run.scheduler import AfterFailure, Job, Scheduler
-from client.errors import ClientError, timed_out
+from client.consumer.run.outcomes import Failure, failure_of
+from client.consumer.run.record_scheduler import RecordScheduler
+from client.consumer.run.scheduler import AfterFailure, Scheduler
+from client.consumer.run.stalls import Stalls
+from client.errors import timed_out
 from client.network.client import Cluster
 from client.network.problem_log import log
 from client.replay_headers import is_for_other_group
 from client.wording import count, describe_exception
-from cluster.errors import ErrorCode, KafkaError
+from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from cluster.seams import Timer
 
@@ -32,6 +39,7 @@ _POLL_MS: Final = 1000
 #: While enough jobs are ready, polls are so far apart. A full window would otherwise cost a poll for each record.
 _BACKLOG_MS: Final = 20
 _REPORT_MS: Final = 500
+_OVERDUE_WARNINGS_MAX: Final = 10
 #: Handlers that never wait may keep the event loop for so long. Heartbeats and fetches then get these iterations.
 _TURN_MS: Final = 100
 _ITERATIONS_PER_TURN: Final = 10
@@ -41,6 +49,16 @@ _CANCELLED_MS: Final = 1000
 _STOP_CHECK_MS: Final = 100
 #: A stop that takes longer logs what it waits for.
 _STOP_NOTICE_MS: Final = 5000
+_EFFECTS: Final = {
+    AfterFailure.RETRY: "will be retried",
+    AfterFailure.HOLD: "will be retried until a record succeeds, because too many in a row became dead letters",
+    AfterFailure.SPLIT: "will be split",
+    AfterFailure.DROP: "will be read again",
+}
+_HOLDING_ADVICE: Final = (
+    "no more records are given up until one succeeds: repair the dependency, or if these records are bad, "
+    "let the handler raise BadRecord, or raise dead_letters_in_a_row"
+)
 
 #: Set in the tasks and threads of handlers.
 worker_of_handler: Final[ContextVar["Worker | None"]] = ContextVar("worker_of_handler", default=None)
@@ -55,13 +73,21 @@ class Polled(Protocol):
     def assignment(self) -> frozenset[TopicPartition]: ...
     def poll(self, timeout_ms: int) -> Awaitable[list[ConsumerRecord[Any, Any]]]: ...
     def wakeup(self) -> None: ...
+    def health(self) -> ConsumerHealth: ...
+    def commit_async(self, offsets: None, callback: Callable[..., None]) -> None: ...
 
 
 class Worker:
     """Serves one call of `run`. The consumer must return its records with tickets, and not deserialized."""
 
     def __init__(
-        self, consumer: Polled, cluster: Cluster, config: ConsumerConfig, handler: Handler, options: RunOptions
+        self,
+        consumer: Polled,
+        cluster: Cluster,
+        config: ConsumerConfig,
+        handler: Handler,
+        options: RunOptions,
+        stalls: Stalls,
     ) -> None:
         self._consumer = consumer
         self._cluster = cluster
@@ -69,12 +95,21 @@ class Worker:
         self._config = config
         self._handler = handler
         self._options = options
-        self._scheduler = Scheduler(options)
+        self._stalls = stalls
+        self._totals = totals = stalls.totals
+        self.takes_batches = (batching := options.batching) is not None
+        self._scheduler: Scheduler = (
+            RecordScheduler(options, totals)
+            if batching is None
+            else BatchScheduler(options, totals, batching, config.acknowledgement_window_records)
+        )
+        self._stall_ms = options.stall_ms + (0 if batching is None else batching.max_wait_ms)
         self._dead_letters: DeadLetters | None = None
         self._loop = asyncio.get_running_loop()
         #: An ordered set, which keeps the simulation deterministic.
         self._slots: dict[asyncio.Task[None], None] = {}
-        self._retry_timer: Timer | None = None
+        #: The timer for `Scheduler.on_time`, and its time.
+        self._timer: tuple[Timer, int] | None = None
         #: From this time on, no job starts until the loop has had its turn.
         self._turn_due_ms = self._clock.now_ms() + _TURN_MS
         self._is_turn_scheduled = False
@@ -112,17 +147,13 @@ class Worker:
 
     @property
     def trouble(self) -> KafkaError | None:
-        """Any thread may read it."""
-        if isinstance(self.failure, KafkaError):
-            return self.failure
-        if self.failure is not None:
-            return ClientError(ErrorCode.INVALID_RECORD, f"run() has failed: {describe_exception(self.failure)}")
-        return next((error for _, error in self._overdue_jobs()), None)
+        """What shows that records do not get done. Any thread may read it."""
+        return self._stall() or next((error for _, error in self._overdue_jobs()), None)
 
     def check_handlers_ended(self) -> None:
         """Raise RuntimeError if another run could overtake a handler of this one."""
         for job in self._scheduler.running:
-            raise RuntimeError(f"a handler of the last run() is still running, for {_place(job)}: wait for its end")
+            raise RuntimeError(f"a handler of the last run() is still running, for {job.place}: wait for its end")
 
     # The methods of `RecordHolder`.
 
@@ -137,14 +168,14 @@ class Worker:
         self._loop.call_soon(self._on_jobs_dropped)
 
     def has_records_in_flight(self, partitions: Collection[TopicPartition]) -> bool:
-        return not self.has_ended and any(job.partition in partitions for job in self._scheduler.running)
+        return not self.has_ended and any(job.is_in(partitions) for job in self._scheduler.running)
 
     def on_given_up(self, partitions: Collection[TopicPartition]) -> None:
         for job in () if self.has_ended else self._scheduler.running:
-            if job.partition in partitions:
+            if job.is_in(partitions):
                 self._cluster.problems.warn(
                     ("running", job.partition),
-                    f"the handler is still running for {_place(job)}, whose partition this consumer has given up, so "
+                    f"the handler is still running for {job.place}, whose partition this consumer has given up, so "
                     f"the record will be read again -> {self._advice_for_more_time}",
                 )
 
@@ -155,22 +186,21 @@ class Worker:
         self._scheduler.partition_count = max(1, len(assignment))
         if (letters := self._dead_letters) is not None and any(each.topic == letters.topic for each in assignment):
             raise ValueError(f"dead_letter_topic is {letters.topic}, which this consumer reads: choose another topic")
-        if any(map(attrgetter("headers"), records)):
-            records = [record for record in records if not self._passes_over(record)]
-        self._scheduler.add(records)
-        self._start_slots()
-        if self._clock.now_ms() >= self._next_report_ms:
-            self._next_report_ms = self._clock.now_ms() + _REPORT_MS
-            for job, error in self._overdue_jobs():
-                self._cluster.problems.warn(("overdue", job.number), str(error))
+        now_ms, unwanted = self._clock.now_ms(), self._replayed_for_others(records)
+        self._scheduler.add(records, unwanted, now_ms)
+        self._on_schedule_changed()
+        if unwanted and not self._scheduler.size_bytes:
+            self._stalls.on_checked(now_ms, is_waiting=False)
+        if now_ms >= self._next_report_ms:
+            self._next_report_ms = now_ms + _REPORT_MS
+            self._report(now_ms)
 
-    def _passes_over(self, record: ConsumerRecord) -> bool:
-        """Acknowledge a record that was replayed for another group."""
-        if is_other := is_for_other_group(
-            self._config.group_id, record.topic, record.key, record.value, record.headers
-        ):
-            record.accept()
-        return is_other
+    def _replayed_for_others(self, records: list[ConsumerRecord]) -> list[ConsumerRecord]:
+        return [
+            record
+            for record in filter(attrgetter("headers"), records)
+            if is_for_other_group(self._config.group_id, record.topic, record.key, record.value, record.headers)
+        ]
 
     def _on_jobs_dropped(self) -> None:
         self._start_slots()
@@ -206,31 +236,37 @@ class Worker:
             self._start_slots()
 
     async def _take_jobs(self) -> None:
-        scheduler, call, read_clock = self._scheduler, self._handler.call, self._clock.now_ms
+        scheduler, call, read_clock, totals = self._scheduler, self._handler.call, self._clock.now_ms, self._totals
         worker_of_handler.set(self)
         self._turn_due_ms = min(self._turn_due_ms, read_clock() + _TURN_MS)
         while self._may_start(now_ms := read_clock()) and (job := scheduler.start_next(now_ms)) is not None:
             try:
-                await call(job.record)
+                await call(job.item)
             except GeneratorExit:
                 raise
             except BaseException as error:
                 await self._on_failed(job, error)
                 # The task may be marked as cancelled, so the next job gets another.
                 return
-            self._finish(job, is_done=True)
+            if self.has_ended:
+                self._finish(job, is_done=False)
+                return
+            totals.handled_records += len(job.item) if self.takes_batches else 1
+            if scheduler.on_succeeded(job):
+                self._on_schedule_changed()
+            if scheduler.has_new_room:
+                self._wake_if_room()
 
     def _finish(self, job: Job, *, is_done: bool) -> None:
-        if is_done and not self.has_ended:
-            job.record.accept()
-        self._scheduler.finish(job)
+        self._scheduler.finish(job, is_done=is_done and not self.has_ended)
         self._wake_if_room()
 
     async def _on_failed(self, job: Job, error: BaseException) -> None:
-        may_give_up = True
+        failure = failure_of(error, job)
         if isinstance(error, asyncio.CancelledError):
             # A program that shuts down may cancel all its tasks, which says nothing about the record.
-            may_give_up = not (self._consumer.is_stopped or (self.task is not None and self.task.cancelling()))
+            if self._consumer.is_stopped or (self.task is not None and self.task.cancelling()):
+                failure = Failure.OUTAGE
             cancellation, error = error, RuntimeError("the handler was cancelled")
             error.__cause__ = cancellation
         if self.has_ended:
@@ -239,42 +275,57 @@ class Worker:
             self._fail(error)
             self._finish(job, is_done=False)
         else:
-            chance = self._cluster.rng.random()
-            outcome = self._scheduler.on_failed(job, self._clock.now_ms(), chance, may_give_up=may_give_up)
-            if outcome is AfterFailure.GIVE_UP:
+            now_ms = self._clock.now_ms()
+            outcome = self._scheduler.on_failed(job, failure, now_ms, self._cluster.rng.random())
+            is_given_up = outcome is AfterFailure.GIVE_UP
+            self._stalls.on_failure(now_ms, f"{job.place}: {describe_exception(error)}", is_given_up=is_given_up)
+            if is_given_up:
                 await self._give_up(job, error)
+                if failure is Failure.UNEXPLAINED and self._totals.dead_letters_in_a_row:
+                    self._commit_now()
             else:
-                effect = "will be retried" if outcome is AfterFailure.RETRY else "will be read again"
-                self._warn_of_failure(job, error, effect)
-                self._schedule_retry()
+                self._warn_of_failure(job, error, _EFFECTS[outcome])
+                self._on_schedule_changed()
                 self._wake_if_room()
 
     async def _give_up(self, job: Job, error: Exception) -> None:
         is_written, note = False, "-> fix the handler, or pass dead_letter_topic to continue after such records"
         if self._dead_letters is not None:
             try:
-                await self._dead_letters.write(job.record, error, job.attempts)
+                await self._dead_letters.write(job.records[0], error, job.attempts)
+                self._totals.dead_records += 1
                 is_written = True
                 self._warn_of_failure(job, error, f"is now in the dead-letter topic {self._dead_letters.topic}")
             except (Exception, asyncio.CancelledError) as write_error:
                 note = f"its dead letter could not be written: {describe_exception(write_error)}"
         if not (is_written or job.is_revoked or self.has_ended or self.failure is not None):
             attempts = count(job.attempts, "attempt")
-            error.add_note(f"run() has given up {_place(job)} after {attempts}, and has not committed that record")
+            error.add_note(f"run() has given up {job.place} after {attempts}, and has not committed that record")
             error.add_note(note)
             self._fail(error)
         self._finish(job, is_done=is_written)
 
-    def _schedule_retry(self) -> None:
-        if self._retry_timer is not None:
-            self._retry_timer.cancel()
-        if (due_ms := self._scheduler.next_retry_ms) is not None:
-            self._retry_timer = self._clock.call_later_ms(max(0, due_ms - self._clock.now_ms()), self._on_retry_due)
+    def _commit_now(self) -> None:
+        """Even a killed process must leave its number of dead letters in a row. Automatic commits retry this."""
+        if not (self._scheduler.is_stopped or self._consumer.is_stopped):
+            self._consumer.commit_async(None, lambda *_: None)
 
-    def _on_retry_due(self) -> None:
-        self._scheduler.on_time(self._clock.now_ms())
-        self._schedule_retry()
+    def _on_schedule_changed(self) -> None:
+        """A timer that is too early stays, because it does no harm."""
+        if (due_ms := self._scheduler.next_due_ms) is not None and (self._timer is None or due_ms < self._timer[1]):
+            self._cancel_timer()
+            self._timer = self._clock.call_later_ms(max(0, due_ms - self._clock.now_ms()), self._on_due), due_ms
         self._start_slots()
+
+    def _cancel_timer(self) -> None:
+        if self._timer is not None:
+            self._timer[0].cancel()
+            self._timer = None
+
+    def _on_due(self) -> None:
+        self._timer = None
+        self._scheduler.on_time(self._clock.now_ms())
+        self._on_schedule_changed()
 
     def _wake_if_room(self) -> None:
         if self._scheduler.has_new_room:
@@ -293,7 +344,8 @@ class Worker:
     async def _end(self) -> None:
         """Drop the jobs that have not started, and wait for the others. A cancellation ends that wait."""
         self._scheduler.stop()
-        self._schedule_retry()
+        self._cancel_timer()
+        self._stalls.on_checked(self._clock.now_ms(), is_waiting=False)
         try:
             await self._wait_for_handlers()
         finally:
@@ -301,7 +353,7 @@ class Worker:
             for job in self._scheduler.running:
                 log.warning(
                     "run() is ending while the handler is still running for %s, so the record will be read again -> %s",
-                    _place(job),
+                    job.place,
                     self._advice_for_more_time,
                 )
             try:
@@ -322,7 +374,7 @@ class Worker:
             if not deadline.remaining_ms():
                 return
             if not notice.remaining_ms() and (job := next(iter(self._scheduler.running), None)):
-                text = f"run() waits up to {deadline.remaining_ms() // 1000} s more for the handler of {_place(job)}"
+                text = f"run() waits up to {deadline.remaining_ms() // 1000} s more for the handler of {job.place}"
                 self._cluster.problems.warn("stop", f"{text} -> a second signal or cancellation ends the wait")
 
     async def _wait_for_slots(self, timeout_ms: int) -> None:
@@ -337,22 +389,36 @@ class Worker:
             return "if handlers need more time, raise or remove acknowledgement.wait.ms"
         return "give the handler's calls a timeout, or raise max.poll.interval.ms"
 
+    def _report(self, now_ms: int) -> None:
+        self._stalls.on_checked(now_ms, is_waiting=self._scheduler.size_bytes > 0 or self._has_lag())
+        if (stall := self._stall()) is not None:
+            totals = self._totals
+            counts = f"{count(totals.handled_records, 'record')} handled, {count(totals.dead_records, 'dead letter')}"
+            self._cluster.problems.warn("stall", f"run() makes no progress ({counts} so far): {stall}")
+        # In an outage, thousands of records are overdue.
+        for job, error in islice(self._overdue_jobs(), _OVERDUE_WARNINGS_MAX):
+            self._cluster.problems.warn(("overdue", job.number), str(error))
+
+    def _has_lag(self) -> bool:
+        return any(each.lag and not each.is_paused for each in self._consumer.health().partitions.values())
+
+    def _stall(self) -> KafkaError | None:
+        advice = _HOLDING_ADVICE if self._scheduler.is_holding else "fix the cause of that exception"
+        is_retrying = bool(self._scheduler.failing)
+        return self._stalls.trouble(self._clock.now_ms(), self._stall_ms, is_retrying=is_retrying, advice=advice)
+
     def _overdue_jobs(self) -> Iterator[tuple[Job, KafkaError]]:
         now_ms = self._clock.now_ms()
         for job in self._scheduler.started_by(now_ms - self._config.max_poll_interval_ms):
             if job.attempts == 1 and job in self._scheduler.running:
                 state, advice = "running", "give its calls a timeout, or raise max.poll.interval.ms"
             else:
-                state, advice = "retried", "fix the cause of its failures, or pass fewer retries"
+                state, advice = "retried", "fix the cause of its failures, or let the handler raise BadRecord"
             reason = f"the handler has been {state} for {(now_ms - job.started_ms) // 1000} s, and commits wait for it"
-            yield job, timed_out(_place(job), reason, advice)
+            yield job, timed_out(job.place, reason, advice)
 
     def _warn_of_failure(self, job: Job, error: Exception, effect: str) -> None:
         self._cluster.problems.warn(
             ("handler", type(error), effect),
-            f"attempt {job.attempts} has failed for {_place(job)}, which {effect}: {describe_exception(error)}",
+            f"attempt {job.attempts} has failed for {job.place}, which {effect}: {describe_exception(error)}",
         )
-
-
-def _place(job: Job) -> str:
-    return f"{job.record.topic}/{job.record.partition} at offset {job.record.offset}"

@@ -17,6 +17,7 @@ from client.consumer.ready_records import ReadyRecords
 from client.consumer.rebalances import Rebalances
 from client.consumer.run import worker as runner
 from client.consumer.run.dead_letters import DeadLetters
+from client.consumer.run.record_scheduler import RecordScheduler
 from client.consumer.run.scheduler import Scheduler
 from client.group.reconciled import ConsumerProtocolMembership
 from client.group.session import GroupSession
@@ -97,7 +98,7 @@ FAULTS = {
         Fault("a seek forward drops tickets", Acknowledgements.on_moved, "= may_skip", "= False"),
     ],
     "runners": [
-        Fault("a key runs twice at once", Scheduler._add_to_partition, "if lane not in lanes", "if True"),
+        Fault("a key runs twice at once", RecordScheduler._add_to_partition, "if lane not in lanes", "if True"),
         Fault(
             "a retry frees its key",
             Scheduler.on_failed,
@@ -108,7 +109,7 @@ FAULTS = {
         Fault("a failure lets the key continue", runner.Worker._fail, "self._scheduler.stop()", "pass"),
         Fault("a dropped record is acknowledged", runner.Worker._finish, "is_done and ", ""),
         Fault("a dead letter is not awaited", DeadLetters.write, "send_and_wait", "send"),
-        Fault("a second run skips dropped records", Consumer._run, "self.rewind()", "pass"),
+        Fault("a second run skips dropped records", Consumer._work, "self.rewind()", "pass"),
     ],
     "lone_reader": [
         Fault("a poll keeps the loop", Consumer._fill_for, "await self._cluster.background.let_run()", "pass"),

@@ -158,14 +158,18 @@ class Group:
             is_ordered = order == "partition" or (order == "key" and key is not None and key == record.key)
             if is_ordered and earlier not in self.handled:
                 claim = self.due[earlier] = "a record has overtaken an earlier one"
-                assert_now(self.site, self.failures[earlier] > self.options["retries"], claim)
+                assert_now(self.site, self.may_be_dead(earlier), claim)
+
+    def may_be_dead(self, value):
+        """A record that cannot be decoded has no retries."""
+        return self.failures[value] > (0 if int(value) % 37 == 20 else self.options["retries"])
 
     def unsettled(self):
         return self.source.places.keys() - self.handled - self.dead
 
     async def read_dead_letters(self):
         for record in await self.site.stored(self.dead_partitions):
-            assert self.failures[record.value] > self.options["retries"], "a dead letter had retries left"
+            assert self.may_be_dead(record.value), "a dead letter had retries left"
             if (place := self.source.places.get(record.value)) is not None:
                 letter = dead_letter_of(record)
                 assert (*letter.origin, letter.offset) == place[:3], "a dead letter names another record"

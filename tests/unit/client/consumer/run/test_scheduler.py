@@ -4,19 +4,25 @@ from random import Random
 
 import pytest
 
-from client import ConsumerRecord, TimestampType, TopicPartition
-from client.consumer.run.options import RunOptions
-from client.consumer.run.scheduler import RECORD_OVERHEAD_BYTES, AfterFailure, Scheduler
+from client import TimestampType, TopicPartition
+from client.consumer.acknowledgements import Ownership, Ticket, TrackedRecord
+from client.consumer.run.outcomes import Failure
+from client.consumer.run.record_scheduler import RecordScheduler
+from client.consumer.run.scheduler import RECORD_OVERHEAD_BYTES, AfterFailure
+from client.consumer.run.totals import RunTotals
+from tests.unit.client.consumer.run.rig import run_options
 
 PARTITIONS = [TopicPartition("orders", number) for number in range(3)]
 
 
 def record(offset, key=None, partition=0, value=b""):
-    return ConsumerRecord("orders", partition, offset, 0, TimestampType.CREATE_TIME, key, value, (), 0)
+    made = TrackedRecord("orders", partition, offset, 0, TimestampType.CREATE_TIME, key, value, (), 0)
+    made._ticket = Ticket(offset, Ownership())
+    return made
 
 
-def scheduler_with(concurrency=2, order="key", retries=2, buffer_bytes=10**6):
-    return Scheduler(RunOptions(concurrency, order, retries, 100, 250, None, buffer_bytes))
+def scheduler_with(concurrency=2, order="key", **more):
+    return RecordScheduler(run_options(concurrency=concurrency, order=order, **more), RunTotals())
 
 
 @pytest.mark.parametrize("order", ["key", "partition", "none"])
@@ -35,12 +41,12 @@ def test_the_oldest_record_that_no_other_blocks_is_the_next_to_run(seed, order):
         step = rng.choices(("add", "start", "finish", "fail", "wait", "revoke"), (6, 8, 4, 3, 1, 0.5))[0]
         if step == "add":
             pending.append(record(offset, rng.choice((None, b"", b"a", b"b", b"c")), rng.randrange(3)))
-            scheduler.add(pending[-1:])
+            scheduler.add(pending[-1:], (), 0)
         elif step == "start":
             job = scheduler.start_next(now_ms)
-            assert (job and job.record) == next((each for at, each in enumerate(pending) if may_run(at, each)), None)
+            assert (job and job.item) == next((each for at, each in enumerate(pending) if may_run(at, each)), None)
             if job:
-                running[job.record] = job
+                running[job.item] = job
         elif step == "wait":
             scheduler.on_time(now_ms := now_ms + 250)
             delayed.clear()
@@ -49,49 +55,49 @@ def test_the_oldest_record_that_no_other_blocks_is_the_next_to_run(seed, order):
             pending = [each for each in pending if each[:2] != partition or each in running]
         elif running:
             job = running.pop(rng.choice(list(running)))
-            outcome = scheduler.on_failed(job, now_ms, rng.random()) if step == "fail" else None
+            outcome = scheduler.on_failed(job, Failure.UNEXPLAINED, now_ms, rng.random()) if step == "fail" else None
             if outcome is AfterFailure.RETRY:
-                delayed.add(job.record)
+                delayed.add(job.item)
                 continue
             if outcome is not AfterFailure.DROP:
-                scheduler.finish(job)
-            pending.remove(job.record)
+                scheduler.finish(job, is_done=True)
+            pending.remove(job.item)
         assert scheduler.size_bytes == sum(RECORD_OVERHEAD_BYTES + len(each.key or b"") for each in pending)
     scheduler.stop()
     for job in running.values():
-        scheduler.finish(job)
+        scheduler.finish(job, is_done=True)
     assert (scheduler.size_bytes, scheduler._lanes, scheduler.start_next(now_ms)) == (0, {}, None)
 
 
 def test_the_backoff_doubles_up_to_its_limit_until_the_retries_are_used():
     scheduler, now_ms = scheduler_with(retries=3), 0
-    scheduler.add([record(0)])
+    scheduler.add([record(0)], (), 0)
     for delay_ms in (100, 200, 250):
-        assert scheduler.on_failed(scheduler.start_next(now_ms), now_ms, 0.5) is AfterFailure.RETRY
-        assert scheduler.next_retry_ms == now_ms + delay_ms
+        assert scheduler.on_failed(scheduler.start_next(now_ms), Failure.UNEXPLAINED, now_ms, 0.5) is AfterFailure.RETRY
+        assert scheduler.next_due_ms == now_ms + delay_ms
         scheduler.on_time(now_ms + delay_ms - 1)
         assert scheduler.start_next(now_ms) is None
         scheduler.on_time(now_ms := now_ms + delay_ms)
-    assert scheduler.on_failed(scheduler.start_next(now_ms), now_ms, 0.5) is AfterFailure.GIVE_UP
+    assert scheduler.on_failed(scheduler.start_next(now_ms), Failure.UNEXPLAINED, now_ms, 0.5) is AfterFailure.GIVE_UP
 
 
 @pytest.mark.parametrize("retries", [0, 5])
 def test_a_failed_record_of_a_revoked_partition_is_left_to_its_next_owner(retries):
     scheduler = scheduler_with(retries=retries)
-    scheduler.add([record(0)])
+    scheduler.add([record(0)], (), 0)
     job = scheduler.start_next(0)
     scheduler.revoke(PARTITIONS)
-    assert scheduler.on_failed(job, 0, 0.5) is AfterFailure.DROP
+    assert scheduler.on_failed(job, Failure.UNEXPLAINED, 0, 0.5) is AfterFailure.DROP
 
 
 def test_a_partition_with_its_share_of_the_buffer_leaves_room_for_the_others():
     scheduler = scheduler_with(buffer_bytes=30_000)
     scheduler.partition_count = 3
-    scheduler.add([record(0, value=bytes(10_000))])
+    scheduler.add([record(0, value=bytes(10_000))], (), 0)
     assert list(map(scheduler.has_room, PARTITIONS)) == [False, True, True]
-    scheduler.add([record(0, partition=1, value=bytes(20_000))])
+    scheduler.add([record(0, partition=1, value=bytes(20_000))], (), 0)
     assert not any(map(scheduler.has_room, PARTITIONS))
     assert not scheduler.has_new_room
-    scheduler.finish(scheduler.start_next(0))
+    scheduler.finish(scheduler.start_next(0), is_done=True)
     assert scheduler.has_new_room
     assert list(map(scheduler.has_room, PARTITIONS)) == [True, False, True]

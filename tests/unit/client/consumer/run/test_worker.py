@@ -14,7 +14,7 @@ from cluster.wire.messages import produce
 from cluster.wire.messages.groups import HEARTBEAT, LEAVE_GROUP
 from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.unit.client.consumer.rig import A, B, committed
-from tests.unit.client.consumer.run.rig import add, block_loop, new_consumer, run, until
+from tests.unit.client.consumer.run.rig import QUIET, add, block_loop, new_consumer, run, until
 from tools.replay.dead_letters import dead_letter_of
 
 
@@ -69,7 +69,7 @@ def test_a_record_that_keeps_failing_ends_the_run_and_is_the_first_of_the_next()
             assert (attempts, committed(fake)) == ([0, 1, 1, 1], 1)
             assert "no such customer" in str(consumer.trouble)
             await consumer.run(handle)
-            assert (attempts[4:], committed(fake), consumer.trouble) == ([1, 2], 3, None)
+            assert (attempts[4:], committed(fake), consumer.trouble.message) == ([1, 2], 3, "run() has ended")
 
     run(scenario)
 
@@ -265,6 +265,9 @@ def test_reading_pauses_at_the_limit_of_bytes_but_not_for_other_partitions():
         ({"group_id": ""}, {}, ConfigError, "needs group.id"),
         ({}, {"concurrency": 0}, ValueError, "concurrency must be from 1"),
         ({}, {"retries": None}, TypeError, "retries must be an int"),
+        ({}, {"dead_letters_in_a_row": 0}, ValueError, "dead_letters_in_a_row must be from 1"),
+        ({}, {"health_listener": 8080}, TypeError, "health_listener must be host:port"),
+        ({}, {"health_listener": "localhost"}, ValueError, "health_listener must be host:port"),
         ({}, {"order": "keys"}, ValueError, "order must be"),
         ({}, {"backoff_ms": 60_000}, ValueError, "raise backoff_max_ms"),
         ({}, {"dead_letter_topic": "orders"}, ValueError, "which this consumer reads"),
@@ -307,6 +310,7 @@ def test_run_cannot_be_mixed_with_other_readers():
             for call in (consumer.poll(), anext(consumer), consumer.run(ignore)):
                 with pytest.raises(RuntimeError, match=r"run\(\)"):
                     await call
+            assert consumer.trouble is None
             consumer.stop()
             await task
         async with assigned(fake) as consumer:
@@ -375,7 +379,7 @@ def test_a_shutdown_that_cancels_every_task_makes_no_dead_letter():
             for each in (*handlers, task):
                 each.cancel()
             await asyncio.wait([task])
-            assert (committed(fake), consumer.trouble) == (0, None)
+            assert (committed(fake), consumer.trouble.message) == (0, "run() has ended")
         assert not fake.topics["dead"].logs[0].batches
 
     run(scenario)
@@ -410,7 +414,7 @@ def test_a_closed_consumer_is_not_healthy(has_failed, text):
     run(scenario)
 
 
-@pytest.mark.parametrize("cause", ["cancelled", "never started", "listener"])
+@pytest.mark.parametrize("cause", ["never started", "listener"])
 def test_a_consumer_that_nothing_polls_is_not_healthy(cause):
     class Hanging(RebalanceListener):
         async def on_partitions_assigned(self, _partitions):
@@ -420,20 +424,29 @@ def test_a_consumer_that_nothing_polls_is_not_healthy(cause):
 
     async def scenario(fake):
         async with new_consumer(fake, max_poll_interval_ms=100) as consumer:
-            if cause == "cancelled":
-                consumer.assign([A])
-            else:
-                consumer.subscribe("orders", Hanging())
-            task = asyncio.create_task(consumer.run(None if cause == "never started" else ignore))
+            consumer.subscribe("orders", Hanging())
+            task = asyncio.create_task(consumer.run(ignore) if cause == "listener" else release.wait())
             try:
-                if cause == "cancelled":
-                    await until(lambda: consumer.health().fetch_age_ms is not None)
-                    task.cancel()
                 await asyncio.wait_for(until(lambda: "max.poll.interval.ms" in str(consumer.trouble)), 5)
             finally:
                 release.set()
                 consumer.stop()
-                await asyncio.gather(task, return_exceptions=True)
+                await task
+
+    run(scenario)
+
+
+@pytest.mark.parametrize("end", ["cancelled", "stopped", "refused"])
+def test_a_run_that_has_ended_is_trouble_at_once_until_the_program_reads_again(end):
+    async def scenario(fake):
+        async with assigned(fake, acknowledgement_mode="explicit") as consumer:
+            task = asyncio.create_task(consumer.run(ignore, concurrency=int(end != "refused")))
+            await until(lambda: task.done() or consumer.health().handled_records == 3)
+            task.cancel() if end == "cancelled" else consumer.stop()
+            await asyncio.gather(task, return_exceptions=True)
+            assert ("concurrency must be" if end == "refused" else "run() has ended") in str(consumer.trouble)
+            await consumer.poll()
+            assert consumer.trouble is None
 
     run(scenario)
 
@@ -471,10 +484,6 @@ def test_a_record_that_the_poll_of_a_subclass_leaves_out_is_reported():
                 await task
 
     run(scenario)
-
-
-#: Few heartbeats and fetches make many virtual seconds cheap.
-QUIET = {"heartbeat_interval_ms": 1000, "session_timeout_ms": 10_000, "fetch_max_wait_ms": 1000}
 
 
 @pytest.mark.long

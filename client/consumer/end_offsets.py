@@ -1,0 +1,51 @@
+"""Looks up the ends of the partitions that are not being fetched, so that a group's consumer knows its whole lag."""
+
+from typing import Final
+
+from client.config import ConsumerConfig
+from client.consumer.fetcher import Fetcher, FetchStatus
+from client.network.client import Cluster
+from client.offsets import LATEST, list_offsets
+from cluster.errors import KafkaError
+from cluster.ids import TopicPartition
+
+_INTERVAL_MS: Final = 2000
+
+
+class EndOffsets:
+    def __init__(self, cluster: Cluster, config: ConsumerConfig, fetcher: Fetcher, isolation_level: int) -> None:
+        self._cluster = cluster
+        self._config = config
+        self._fetcher = fetcher
+        self._isolation_level = isolation_level
+        #: Each end, with the time of the fetch that it supersedes. It is replaced, and never changed.
+        self._ends: dict[TopicPartition, tuple[int, int | None]] = {}
+        self._job = cluster.background.job(self._run, "consumer end offsets")
+
+    def start(self) -> None:
+        """Idempotent."""
+        if self._config.group_id:
+            self._job.start()
+
+    def latest(self, partition: TopicPartition, status: FetchStatus) -> int | None:
+        """Return the end from the last fetch or lookup, or None if there has been none. Any thread may call it."""
+        end = self._ends.get(partition)
+        return end[0] if end is not None and end[1] == status.fetched_ms else status.end_offset
+
+    async def _run(self) -> None:
+        clock = self._cluster.clock
+        while True:
+            await clock.sleep_ms(_INTERVAL_MS)
+            since_ms = clock.now_ms() - _INTERVAL_MS - self._config.fetch_max_wait_ms
+            stale = {
+                partition: status.fetched_ms
+                for partition, status in self._fetcher.statuses().items()
+                if status.fetched_ms is not None and status.fetched_ms < since_ms and status.error is None
+            }
+            ends = {partition: end for partition, end in self._ends.items() if partition in stale}
+            if stale:
+                deadline = self._cluster.deadline(self._config.request_timeout_ms)
+                found = await list_offsets(self._cluster, dict.fromkeys(stale, LATEST), self._isolation_level, deadline)
+                # The fetches and commits report an unreachable broker.
+                ends |= {each: (at.offset, stale[each]) for each, at in found.items() if not isinstance(at, KafkaError)}
+            self._ends = ends

@@ -1,0 +1,393 @@
+"""What `run` and `run_batches` make of bad records and outages, and what their health says meanwhile."""
+
+import asyncio
+from contextlib import asynccontextmanager
+
+import pytest
+
+from client import BadRecord, RetryLater, SchemaRegistryError
+from client.replay_headers import headers_for_group
+from cluster.records.record import NewRecord, build_batch
+from tests.unit.client.consumer.rig import A, B
+from tests.unit.client.consumer.run.rig import QUIET, new_consumer, run
+
+
+class Shop:
+    """Each record's value is its number. The handler fails for the numbers in `bad`, and while there is an `outage`."""
+
+    def __init__(self, fake, method):
+        self.fake, self.method = fake, method
+        del fake.topics["orders"]
+        self.topic, self.dead_log = fake.add_topic("orders", 2), fake.add_topic("dead").logs[0]
+        self.written, self.handled, self.calls = 0, [], 0
+        self.bad, self.bad_error, self.outage, self.registry_error = set(), LookupError, None, None
+        self.before_s, self.after_s = 0.005, 0
+
+    def write(self, count, *, key=None, is_bad=False):
+        numbers, self.written = range(self.written, self.written + count), self.written + count
+        self.bad.update(numbers if is_bad else ())
+        for partition in (0, 1):
+            if own := [number for number in numbers if partition == (0 if key else number % 2)]:
+                records = [NewRecord(key or b"%d" % number, b"%d" % number, 1) for number in own]
+                self.topic.logs[partition].append(build_batch(records))
+
+    @property
+    def dead(self):
+        return sorted(int(value) for _, value in self.dead_log.records())
+
+    @property
+    def is_settled(self):
+        """Whether each record is handled or dead, and the consumer has nothing left to do or to report."""
+        health = self.consumer.health()
+        lags = [each.lag for each in health.partitions.values()]
+        return ({*self.handled, *self.dead}, lags, health.trouble) == ({*range(self.written)}, [0, 0], None)
+
+    def deserialize(self, value):
+        if self.registry_error is not None:
+            raise self.registry_error()
+        return int(value)
+
+    async def handle(self, given):
+        numbers = [record.value for record in given] if self.method == "run_batches" else [given.value]
+        self.calls += 1
+        await asyncio.sleep(self.before_s)
+        if self.outage is not None:
+            raise self.outage("the database is down")
+        if self.bad.intersection(numbers):
+            raise self.bad_error("no such customer")
+        await asyncio.sleep(self.after_s)
+        self.handled += numbers
+
+    @asynccontextmanager
+    async def working(self, settings=(), **options):
+        async with new_consumer(self.fake, value_deserializer=self.deserialize, **QUIET | dict(settings)) as consumer:
+            self.consumer = consumer
+            consumer.assign([A, B])
+            work = getattr(consumer, self.method)(self.handle, **{"dead_letter_topic": "dead"} | options)
+            self.task = asyncio.create_task(work)
+            try:
+                yield consumer
+            finally:
+                consumer.stop()
+                await self.task
+
+    async def troubles(self, time_s):
+        """Return the set of the answers to whether there is trouble, twice a second."""
+        seen = set()
+        for _ in range(2 * time_s):
+            await asyncio.sleep(0.5)
+            seen.add(self.consumer.trouble is not None)
+        return seen
+
+
+@pytest.fixture(params=["run", "run_batches"])
+def in_shop(request):
+    return lambda scenario: run(lambda fake: scenario(Shop(fake, request.param)))
+
+
+def in_task_group(error):
+    return lambda text: ExceptionGroup("tasks", [error(text)])
+
+
+@pytest.mark.parametrize("error", [BadRecord, in_task_group(BadRecord)])
+def test_bad_records_are_dead_letters_at_once_and_without_limit(in_shop, error):
+    async def scenario(shop):
+        shop.bad_error = error
+        shop.write(30, key=b"k", is_bad=True), shop.write(5, key=b"k")
+        async with shop.working() as consumer:
+            assert await shop.troubles(2) == {False}
+            health = consumer.health()
+            assert (shop.dead, shop.handled, shop.is_settled) == ([*range(30)], [*range(30, 35)], True)
+            assert (health.handled_records, health.retried_records, health.dead_records) == (5, 0, 30)
+
+    in_shop(scenario)
+
+
+@pytest.mark.parametrize("error", [ValueError, lambda: SchemaRegistryError("no such schema", 404, 40403)])
+def test_records_that_cannot_be_decoded_are_bad(in_shop, error):
+    async def scenario(shop):
+        shop.registry_error = error
+        shop.write(30)
+        async with shop.working():
+            await asyncio.sleep(2)
+            assert (len(shop.dead), shop.calls, shop.is_settled) == (30, 0, True)
+
+    in_shop(scenario)
+
+
+def test_a_bad_record_ends_a_run_without_a_dead_letter_topic_and_is_not_committed(in_shop):
+    async def scenario(shop):
+        shop.bad_error = BadRecord
+        shop.write(7, key=b"k"), shop.write(1, key=b"k", is_bad=True), shop.write(7, key=b"k")
+        with pytest.raises(BadRecord, match="orders/0 at offset 7 after 1 attempt"):
+            async with shop.working(dead_letter_topic=None):
+                await asyncio.sleep(2)
+        assert (shop.handled, shop.fake.groups.groups["billing"].committed[A]) == ([*range(7)], (7, ""))
+
+    in_shop(scenario)
+
+
+@pytest.mark.parametrize("dead_letter_topic", ["dead", None])
+@pytest.mark.parametrize(
+    ("outage", "registry_error"),
+    [
+        (RetryLater, None),
+        (in_task_group(RetryLater), None),
+        (None, lambda: SchemaRegistryError("does not respond")),
+        (None, lambda: SchemaRegistryError("a proxy has no backend", 404)),
+        (None, ConnectionRefusedError),
+    ],
+)
+def test_a_known_outage_is_trouble_and_makes_no_dead_letter(in_shop, outage, registry_error, dead_letter_topic):
+    async def scenario(shop):
+        shop.outage, shop.registry_error = outage, registry_error
+        shop.write(20)
+        async with shop.working(dead_letter_topic=dead_letter_topic) as consumer:
+            assert await shop.troubles(4) == {False}
+            await asyncio.sleep(2)
+            assert await shop.troubles(20) == {True}
+            shop.outage = shop.registry_error = None
+            await asyncio.sleep(11)
+            assert (shop.dead, shop.is_settled, consumer.health().retried_records) == ([], True, 20)
+
+    in_shop(scenario)
+
+
+def test_waiting_uses_up_no_retries_and_is_no_busy_loop(in_shop):
+    async def scenario(shop):
+        shop.outage, shop.before_s = RetryLater, 0
+        shop.write(1, is_bad=True)
+        async with shop.working(backoff_ms=0):
+            await asyncio.sleep(2.05)
+            shop.outage, waits = None, shop.calls
+            await asyncio.sleep(1)
+            assert (waits in range(15, 23), shop.calls - waits, shop.dead) == (True, 6, [0])
+
+    in_shop(scenario)
+
+
+def unknown_client_error():
+    error = RuntimeError("all connection attempts failed")
+    error.__cause__ = ConnectionRefusedError()
+    return error
+
+
+@pytest.mark.parametrize("cause", ["database", "own deserializer"])
+def test_an_unexplained_outage_makes_ten_dead_letters_and_ends_by_itself(in_shop, cause, caplog):
+    async def scenario(shop):
+        shop.outage, shop.registry_error = OSError, None if cause == "database" else unknown_client_error
+        shop.write(200)
+        async with shop.working() as consumer:
+            await asyncio.sleep(6)
+            assert await shop.troubles(20) == {True}
+            assert "raise BadRecord" in str(consumer.trouble)
+            shop.outage = shop.registry_error = None
+            calls = shop.calls
+            await asyncio.sleep(11)
+            assert (len(shop.dead), len(shop.handled), shop.is_settled) == (10, 190, True)
+            assert shop.calls - calls <= (190 if shop.method == "run" else 2)
+
+    in_shop(scenario)
+    assert "run() makes no progress (0 records handled, 10 dead letters so far)" in caplog.text
+
+
+@pytest.mark.parametrize(("before_s", "after_s"), [(0, 0.05), (0.05, 0), (0, 5)])
+def test_the_successes_that_are_in_flight_when_an_outage_begins_allow_no_more_dead_letters(in_shop, before_s, after_s):
+    async def scenario(shop):
+        shop.before_s, shop.after_s = before_s, after_s
+        async with shop.working():
+            shop.write(50)
+            while not shop.calls:  # noqa: ASYNC110
+                await asyncio.sleep(0.01)
+            shop.outage = OSError
+            shop.write(150)
+            await asyncio.sleep(30)
+            assert len(shop.dead) == 10
+
+    in_shop(scenario)
+
+
+@pytest.mark.parametrize("retries", [0, 5])
+def test_an_outage_on_a_slow_topic_is_trouble_between_its_records(in_shop, retries):
+    async def scenario(shop):
+        shop.outage = OSError
+        async with shop.working(retries=retries):
+            for number in range(14):
+                shop.write(1)
+                assert await shop.troubles(6) == {number > 0} or number == 1
+            shop.outage = None
+            await asyncio.sleep(11)
+            assert (shop.dead, shop.is_settled) == ([*range(10)], True)
+
+    in_shop(scenario)
+
+
+def test_restarts_during_an_outage_make_no_further_dead_letters_and_a_success_clears_the_count(in_shop):
+    async def scenario(shop):
+        shop.outage = OSError
+        shop.write(6)
+        for letter_count in (6, 10, 10):
+            async with shop.working():
+                await asyncio.sleep(8)
+                assert len(shop.dead) == letter_count
+            shop.write(6)
+        shop.outage = None
+        async with shop.working():
+            await asyncio.sleep(2)
+        assert {metadata for _, metadata in shop.fake.groups.groups["billing"].committed.values()} == {""}
+
+    in_shop(scenario)
+
+
+def test_the_count_is_committed_at_once_for_a_process_that_is_killed(in_shop):
+    async def scenario(shop):
+        shop.outage = OSError
+        shop.write(20)
+        async with shop.working({"auto_commit_interval_ms": 100_000}):
+            await asyncio.sleep(6)
+            assert shop.fake.groups.groups["billing"].committed[B][1] == "blumfeld.dead_letters_in_a_row=10"
+
+    in_shop(scenario)
+
+
+@pytest.mark.parametrize("bad", [range(0, 400, 10), range(0, 400, 3), range(100, 140), range(25)])
+def test_all_bad_records_of_a_backlog_become_dead_letters_without_further_traffic(in_shop, bad):
+    async def scenario(shop):
+        shop.bad = set(bad)
+        shop.write(400)
+        async with shop.working():
+            await asyncio.sleep(20)
+            assert (shop.dead, shop.is_settled) == ([*bad], True)
+
+    in_shop(scenario)
+
+
+def test_a_dependency_that_comes_back_for_one_record_costs_only_ten_more(in_shop):
+    async def scenario(shop):
+        shop.bad_error = OSError
+        shop.write(100, is_bad=True)
+        async with shop.working():
+            await asyncio.sleep(10)
+            shop.write(1)
+            await asyncio.sleep(30)
+            assert (len(shop.dead), shop.handled) == (20, [100])
+
+    in_shop(scenario)
+
+
+def test_held_bad_records_become_dead_letters_once_good_ones_arrive(in_shop):
+    async def scenario(shop):
+        shop.write(25, is_bad=True)
+        async with shop.working() as consumer:
+            await asyncio.sleep(20)
+            assert (len(shop.dead), consumer.trouble is None) == (10, False)
+            for _ in range(10):
+                shop.write(1)
+                await asyncio.sleep(1)
+            await asyncio.sleep(2)
+            assert (shop.dead, shop.is_settled) == ([*range(25)], True)
+
+    in_shop(scenario)
+
+
+def test_held_records_that_fail_slowly_leave_a_turn_to_good_ones(in_shop):
+    async def scenario(shop):
+        shop.before_s = 1
+        shop.write(16, is_bad=True)
+        async with shop.working(retries=0, backoff_max_ms=100, **{"concurrency": 1} if shop.method == "run" else {}):
+            await asyncio.sleep(40)
+            shop.write(1)
+            await asyncio.sleep(40)
+            assert (shop.dead, shop.is_settled) == ([*range(16)], True)
+
+    in_shop(scenario)
+
+
+def test_more_than_ten_failing_records_of_one_key_stop_it_until_the_limit_is_raised(in_shop):
+    """Nothing tells them from an outage, and no later record of that key may pass them."""
+
+    async def scenario(shop):
+        shop.write(12, key=b"k", is_bad=True), shop.write(3, key=b"k")
+        async with shop.working(retries=0) as consumer:
+            await asyncio.sleep(30)
+            assert (shop.dead, shop.handled) == ([*range(10)], [])
+            assert "orders/0 at offset 10: LookupError: no such customer" in str(consumer.trouble)
+        async with shop.working(retries=0, dead_letters_in_a_row=20):
+            await asyncio.sleep(2)
+            assert (shop.dead, shop.is_settled) == ([*range(12)], True)
+
+    in_shop(scenario)
+
+
+def test_one_bad_record_on_a_quiet_topic_is_no_trouble(in_shop):
+    async def scenario(shop):
+        shop.write(1, is_bad=True)
+        async with shop.working():
+            assert (await shop.troubles(40), shop.dead) == ({False}, [0])
+
+    in_shop(scenario)
+
+
+def test_a_steady_flow_of_dead_letters_is_trouble_until_it_has_ended(in_shop):
+    async def scenario(shop):
+        shop.registry_error = ValueError
+        async with shop.working():
+            for number in range(10):
+                shop.write(1)
+                assert await shop.troubles(1) == {True} or number < 7
+            await asyncio.sleep(16)
+            assert shop.is_settled
+
+    in_shop(scenario)
+
+
+@pytest.mark.parametrize(("options", "is_trouble"), [({}, True), ({"stall_ms": 50_000}, False)])
+def test_a_handler_that_hangs_is_trouble_after_stall_ms(in_shop, options, is_trouble):
+    async def scenario(shop):
+        shop.before_s = 40
+        async with shop.working(**options):
+            assert await shop.troubles(35) == {False}
+            shop.write(1)
+            assert await shop.troubles(29) == {False}
+            await asyncio.sleep(4)
+            assert await shop.troubles(6) == {is_trouble}
+            await asyncio.sleep(3)
+            assert shop.is_settled
+
+    in_shop(scenario)
+
+
+def test_the_lag_stays_current_while_the_buffer_is_full_and_a_pause_is_no_trouble(in_shop):
+    async def scenario(shop):
+        shop.outage = RetryLater
+        async with shop.working({"max_partition_fetch_bytes": 1}, buffer_bytes=1) as consumer:
+            for total in (100, 200, 300, 400):
+                shop.write(100)
+                await asyncio.sleep(6)
+                assert sum(each.lag for each in consumer.health().partitions.values()) == total
+            shop.outage = None
+            await asyncio.sleep(15)
+            assert shop.is_settled
+            consumer.pause(A, B)
+            await asyncio.sleep(2)
+            shop.write(10)
+            assert await shop.troubles(40) == {False}
+            assert [each.lag for each in consumer.health().partitions.values()] == [5, 5]
+
+    in_shop(scenario)
+
+
+def test_a_record_that_was_replayed_for_another_group_is_committed_and_not_handled(in_shop):
+    async def scenario(shop):
+        groups = ["other", "billing", "other", "other", "billing", "other"]
+        values = [b"%d" % number for number in range(6)]
+        headers = [headers_for_group(group, "orders", None, value) for group, value in zip(groups, values, strict=True)]
+        shop.topic.logs[0].append(
+            build_batch([NewRecord(None, *each) for each in zip(values, [1] * 6, headers, strict=True)])
+        )
+        async with shop.working() as consumer:
+            await asyncio.sleep(2)
+            assert (shop.handled, consumer.health().handled_records) == ([1, 4], 2)
+        assert shop.fake.groups.groups["billing"].committed[A] == (6, "")
+
+    in_shop(scenario)
