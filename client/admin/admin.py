@@ -383,7 +383,6 @@ class Admin(
         timeout_ms: int | None = None,
     ) -> dict[TopicPartition, OffsetAndTimestamp | KafkaError]:
         """Look up an offset per partition, by timestamp (ms since the epoch) or LATEST, EARLIEST or MAX_TIMESTAMP."""
-        self._track(partition.topic for partition in wanted)
         return await list_offsets(self._cluster, wanted, isolation_level, self._cluster.deadline(timeout_ms))
 
     async def delete_records(
@@ -414,7 +413,6 @@ class Admin(
                 for item in topic.partitions
             }
 
-        self._track(partition.topic for partition in before)
         return await ask_leaders(self._cluster, before, ask, deadline, TRANSIENT)
 
 

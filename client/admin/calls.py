@@ -2,7 +2,7 @@
 
 import asyncio
 import re
-from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from types import TracebackType
 from typing import Final, Self, TypeVar
 
@@ -51,11 +51,6 @@ class AdminCalls:
     async def open(self, timeout_ms: int) -> None:
         """Connect to the cluster without retries. Other calls keep retrying until their deadline."""
         await self._cluster.open(timeout_ms)
-
-    def _track(self, topics: Iterable[str]) -> None:
-        """Let one metadata request fetch all these topics. Otherwise each would cause a request for all before it."""
-        for topic in set(topics):
-            self._cluster.use(topic)
 
     def _request_timeout_ms(self, deadline: Deadline) -> int:
         return deadline.cap(self._cluster.config.request_timeout_ms)

@@ -330,11 +330,12 @@ class TransactionAdmin(AdminCalls):
         return expected
 
     async def _describe_producers_once(
-        self, partitions: Iterable[TopicPartition], broker: int | None, deadline: Deadline
+        self, partitions: Collection[TopicPartition], broker: int | None, deadline: Deadline
     ) -> dict[TopicPartition, tuple[ActiveProducer, ...] | KafkaError]:
         """Send DescribeProducers for the partitions once, without retries."""
         results: dict[TopicPartition, tuple[ActiveProducer, ...] | KafkaError] = {}
         by_node: dict[int, list[TopicPartition]] = {}
+        self._cluster.expect(partition.topic for partition in partitions)
         for partition in partitions:
             try:
                 topic = await self._cluster.topic(partition.topic, deadline)

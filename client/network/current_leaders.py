@@ -25,6 +25,7 @@ Unconfirmed = dict[TopicPartition, list[int]]
 async def confirm_leaders(cluster: Cluster, topics: Collection[str]) -> Unconfirmed:
     """Bring the newest leaders of `topics` into the metadata cache. Raises KafkaError, also for an unknown topic."""
     deadline = cluster.deadline()
+    cluster.expect(topics)
     for name in topics:
         await cluster.retrying(partial(cluster.topic, name, deadline), deadline)
     request = MetadataRequest(

@@ -50,7 +50,9 @@ async def ask_leaders(
 
     async def attempt() -> None:
         by_leader: dict[int, dict[str, dict[int, int]]] = {}
-        for partition in sorted(retriable_errors() or partitions):
+        unresolved_partitions = sorted(retriable_errors() or partitions)
+        cluster.expect(partition.topic for partition in unresolved_partitions)
+        for partition in unresolved_partitions:
             try:
                 leader_id, epoch = await cluster.find_leader(partition, deadline)
             except KafkaError as error:

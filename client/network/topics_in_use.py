@@ -36,6 +36,10 @@ class TopicsInUse:
             if not self._lookups[topic]:
                 del self._lookups[topic]
 
+    def has_at_most(self, count: int) -> bool:
+        """Return whether at most so many topics are tracked, and at most so many were used. It takes constant time."""
+        return max(len(self.tracked), len(self._used_ms)) <= count
+
     def needed(self) -> set[str]:
         return self.tracked.union(self._lookups, *(written() for written in self.writers))
 

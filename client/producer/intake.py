@@ -88,6 +88,8 @@ class Intake:
         self.skips_prepare = APPENDS_IN_C and self._uses_murmur2 and encoder.is_optional
         self._routes: dict[str, _Routes] = {}
         self._without_metadata: dict[str, list[_Waiting]] = {}
+        #: The unknown topics whose lookup has not begun, with the deadlines of their first sends.
+        self._new_topics: dict[str, Deadline] = {}
         self._without_room: deque[_Waiting] = deque()
         #: Admits the sends that other threads have prepared.
         self.collect: Callable[[], None] = lambda: None
@@ -225,12 +227,36 @@ class Intake:
         elif cached is not None and (partition or 0) < len(cached.partitions):
             self._route(waiting, cached)
         else:
+            self._without_metadata[topic] = [waiting]
             if cached is not None:
                 # The partition may be newer than the cached metadata.
                 self._cluster.request_refresh()
-            self._without_metadata[topic] = [waiting]
-            self._cluster.background.start(partial(self._look_up, topic, deadline), f"metadata of {topic}")
+                self._start_lookup(topic, deadline)
+            else:
+                self._new_topics[topic] = deadline
+                if len(self._new_topics) == 1:
+                    self._cluster.background.start(partial(self._look_up_new, self._new_topics), "metadata of topics")
         return waiting.admission
+
+    async def _look_up_new(self, deadlines: dict[str, Deadline]) -> None:
+        """Let one request fetch the topics that sends have named at the same time. Each topic has its own retries."""
+        if deadlines is self._new_topics:
+            self._new_topics = {}
+        if len(deadlines) == 1:
+            await self._look_up(*next(iter(deadlines.items())))
+            return
+        # The lookup of each topic needs time to meet the error again, and to report it.
+        with suppress(Exception):
+            timeout_ms = min(deadline.remaining_ms() for deadline in deadlines.values()) // 2
+            await self._cluster.fetch_unknown(deadlines, self._cluster.deadline(timeout_ms))
+        for topic, deadline in deadlines.items():
+            if (found := self._cluster.metadata.topics.get(topic)) is None:
+                self._start_lookup(topic, deadline)
+            else:
+                self._route_all(topic, found)
+
+    def _start_lookup(self, topic: str, deadline: Deadline) -> None:
+        self._cluster.background.start(partial(self._look_up, topic, deadline), f"metadata of {topic}")
 
     async def _look_up(self, topic: str, deadline: Deadline) -> None:
         found: TopicMetadata | Exception
@@ -238,6 +264,9 @@ class Intake:
             found = await self._cluster.wait_for_topic(topic, deadline)
         except Exception as error:
             found = error
+        self._route_all(topic, found)
+
+    def _route_all(self, topic: str, found: TopicMetadata | Exception) -> None:
         for waiting in self._without_metadata.pop(topic):
             self._route(waiting, found)
 

@@ -280,3 +280,33 @@ def test_old_metadata_is_refreshed() -> None:
             await cluster.close()
 
     asyncio.run(main())
+
+
+def test_a_lookup_asks_only_for_its_topic_and_the_expected_ones() -> None:
+    async def scenario(fake: FakeCluster, cluster: Cluster) -> None:
+        for name in "abcde":
+            fake.add_topic(name)
+        await cluster.topic("a", cluster.deadline())
+        await cluster.topic("b", cluster.deadline())
+        cluster.expect("acde")
+        for name in "abcde":
+            await cluster.topic(name, cluster.deadline())
+        asked = ["".join(topic.name for topic in request.topics) for request in fake.requests_of(METADATA)]
+        assert asked == ["a", "b", "cde"]
+
+    run(scenario)
+
+
+def test_the_lookup_of_a_new_topic_leaves_stale_metadata_to_be_refreshed() -> None:
+    async def scenario(fake: FakeCluster, cluster: Cluster) -> None:
+        for name in "ab":
+            fake.add_topic(name)
+        topic = await cluster.topic("a", cluster.deadline())
+        fake.add_topic("a", 2)
+        cluster.metadata.brokers.clear()
+        with pytest.raises(ClientError):
+            cluster.leader_of(topic, 0)
+        await cluster.topic("b", cluster.deadline())
+        assert len((await cluster.topic("a", cluster.deadline())).partitions) == 2
+
+    run(scenario)

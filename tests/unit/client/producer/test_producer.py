@@ -548,3 +548,16 @@ def test_a_small_record_does_not_pass_a_waiting_one_through_an_open_batch():
         assert [(await each).offset for each in deliveries] == [2, 3]
 
     run(scenario, linger_ms=60_000, buffer_memory=1000)
+
+
+def test_simultaneous_first_sends_share_a_request_and_fail_one_by_one() -> None:
+    async def scenario(fake: FakeCluster, producer: Producer) -> None:
+        for name in "abc":
+            fake.add_topic(name)
+        sends = (producer.send_and_wait(name, str(number)) for number, name in enumerate("abxca"))
+        results = await asyncio.gather(*sends, return_exceptions=True)
+        assert [topic.name for topic in fake.requests_of(METADATA)[0].topics] == list("abcx")
+        assert results.pop(2).code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+        assert [(each.topic, each.offset) for each in results] == [("a", 0), ("b", 0), ("c", 0), ("a", 1)]
+
+    run(scenario, max_block_ms=1000)
