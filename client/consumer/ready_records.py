@@ -5,7 +5,7 @@ read them. So they are only changed by single operations of a deque, and are ite
 """
 
 from collections import deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from itertools import groupby, islice
 from operator import itemgetter
@@ -31,6 +31,10 @@ class ReadyRecords:
         self.in_hand: Sequence[ConsumerRecord] = ()
         #: The records in hand that no longer count, by their ids. Filtering `in_hand` could undo another thread's take.
         self._discarded: dict[int, ConsumerRecord] = {}
+        #: The `in_hand` of the last `discard`, its length, and its records of the partitions that are not discarded.
+        self._grouped_hand: Sequence[ConsumerRecord] = ()
+        self._grouped_count = 0
+        self._groups: dict[tuple[str, int], list[ConsumerRecord]] = {}
         #: The offset at which a deserializer has stopped each partition, until the partition returns a record.
         self._stops: dict[tuple[str, int], tuple[int, Outage]] = {}
 
@@ -120,18 +124,31 @@ class ReadyRecords:
         """Like `next_offsets`, for the records in hand."""
         return first_offsets([record for record in self.in_hand if id(record) not in self._discarded])
 
-    def discard(self, is_discarded: Callable[[tuple[str, int]], bool]) -> dict[TopicPartition, int]:
+    def discard(self, partitions: Collection[tuple[str, int]]) -> dict[TopicPartition, int]:
         """Remove the records of some partitions. Return the first offset of each that was not in hand."""
-        removed = self.remove(is_discarded)
-        self._discard_in_hand(lambda record: is_discarded(record[:2]))
+        removed, in_hand = self.remove(partitions.__contains__), self._in_hand_by_partition()
+        self._discarded |= {id(each): each for partition in partitions for each in in_hand.pop(partition, ())}
         return removed
 
     def finish_before(self, offsets: Mapping[tuple[str, int], int]) -> None:
         """Stop counting the records in hand that precede their partition's offset."""
-        self._discard_in_hand(lambda record: record.offset < offsets.get(record[:2], 0))
+        self._discarded = {
+            id(each): each
+            for each in self.in_hand
+            if id(each) in self._discarded or each.offset < offsets.get(each[:2], 0)
+        }
 
-    def _discard_in_hand(self, is_discarded: Callable[[ConsumerRecord], bool]) -> None:
-        self._discarded = {id(each): each for each in self.in_hand if id(each) in self._discarded or is_discarded(each)}
+    def _in_hand_by_partition(self) -> dict[tuple[str, int], list[ConsumerRecord]]:
+        """A program may seek in each of its partitions after one poll, so the records are grouped only once."""
+        hand = self.in_hand
+        if hand is not self._grouped_hand or len(hand) != self._grouped_count:
+            # Another thread may be filling the list.
+            records = tuple(hand)
+            self._grouped_hand, self._grouped_count, self._groups = hand, len(records), {}
+            for partition, run in groupby(records, itemgetter(0, 1)):
+                self._groups.setdefault(partition, []).extend(run)
+            self._discarded = {key: self._discarded[key] for key in self._discarded.keys() & map(id, records)}
+        return self._groups
 
     def remove(self, is_removed: Callable[[tuple[str, int]], bool]) -> dict[TopicPartition, int]:
         """Like `discard`, but keep the records in hand."""
