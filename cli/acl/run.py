@@ -1,7 +1,7 @@
 """Implements the `acl` commands. Imported only when one of them runs."""
 
 from collections.abc import Iterable, Sequence
-from itertools import groupby
+from itertools import groupby, product
 
 from cli.connection import open_admin
 from cli.failures import EXIT_NOT_FOUND, CommandFailed, fail_on_errors
@@ -87,7 +87,16 @@ async def remove(target: Target, filters: Sequence[AclFilter], style: str, *, dr
 
 def _unmatched_names(filters: Sequence[AclFilter], matches: set[Acl]) -> list[str]:
     """A misspelt principal or resource keeps its permissions, even if the command has removed those of others."""
-    used = [each for each in filters if any(map(each.matches, matches))]
+    by_name: dict[tuple[str | None, str | None], list[Acl]] = {}
+    for acl in matches:
+        for key in product((acl.principal, None), (acl.resource_name, None)):
+            by_name.setdefault(key, []).append(acl)
+
+    def is_used(wanted: AclFilter) -> bool:
+        name = None if wanted.pattern_type is PatternType.MATCH else wanted.resource_name
+        return any(map(wanted.matches, by_name.get((wanted.principal, name), ())))
+
+    used = list(filter(is_used, filters))
 
     def names(some: Sequence[AclFilter]) -> set[str]:
         return {name for each in some for name in (each.principal, each.resource_name, each.host) if name is not None}

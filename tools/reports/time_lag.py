@@ -15,7 +15,8 @@ _SETTINGS: Final[dict[str, Setting]] = {
     "auto.offset.reset": "earliest",
     # The lag counts up to the high watermark.
     "isolation.level": "read_uncommitted",
-    "max.partition.fetch.bytes": 1,
+    # A response has at most one batch that exceeds this, so a lower limit would take a request for each partition.
+    "max.partition.fetch.bytes": 16 * 1024,
     "fetch.max.wait.ms": 100,
 }
 
@@ -37,5 +38,7 @@ async def oldest_unread_ages(config: Mapping[str, Setting], lags: Sequence[Parti
                 partition = TopicPartition(record.topic, record.partition)
                 if partition not in ages and record.timestamp >= 0:
                     ages[partition] = max(0, clock.wall_ms() - record.timestamp)
-                    consumer.assign(consumer.assignment - {partition})
+                    consumer.pause(partition)
+                    # The seek frees the rest of the batch.
+                    consumer.seek(partition, record.offset)
     return ages

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Final
 
 from client.admin.admin import Admin, ConfigEntry, ConfigResource, ConfigSource, ResourceType
@@ -19,7 +20,7 @@ _NEVER: Final = (1 << 63) - 1
 OPTIONAL_TIMEOUT_MS: Final = 1500
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class TopicView:
     """The data collected about a topic. `starts` and `ends` omit partitions whose offsets could not be looked up."""
 
@@ -48,7 +49,7 @@ class TopicView:
     def replication_factor(self) -> int:
         return max((len(partition.replicas) for partition in self.topic.partitions.values()), default=0)
 
-    @property
+    @cached_property
     def durability(self) -> Durability:
         values = {entry.name: entry.value for entry in self.configs}
         machines = machines_of(self.brokers.values())

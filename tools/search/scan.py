@@ -74,10 +74,12 @@ class Scan:
         """Return the next records, which may be none although the scan is not done."""
         records: list[ConsumerRecord] = []
         self._polled_outside = []
-        for place, run in groupby(await self._consumer.poll(timeout_ms, max_records=records_max), itemgetter(0, 1)):
-            partition = TopicPartition(*place)
-            end = self._ends[partition]
-            within = [record for record in run if record.offset < end]
+        polled, moved = await self._consumer.poll(timeout_ms, max_records=records_max), set()
+        for place, run in groupby(polled, itemgetter(0, 1)):
+            moved.add(partition := TopicPartition(*place))
+            within, end = list(run), self._ends[partition]
+            if within[-1].offset >= end:
+                within = [record for record in within if record.offset < end]
             if (times := self.times) is not None:
                 timestamps = [record.timestamp for record in within]
                 if timestamps and not (times.has(min(timestamps)) and times.has(max(timestamps))):
@@ -86,8 +88,9 @@ class Scan:
             self.read[partition] += len(within)
             records += within
         self._outside += len(self._polled_outside)
-        # The position also moves past transaction markers and aborted records.
-        for partition in list(self._unfinished):
+        # The position also moves past transaction markers and aborted records. While the polls are full, the partitions
+        # that have only those can wait.
+        for partition in self._unfinished & moved if len(polled) == records_max else list(self._unfinished):
             self.cursor[partition] = min(await self._consumer.position(partition), self._ends[partition])
             if self.cursor[partition] == self._ends[partition]:
                 self._unfinished.remove(partition)
