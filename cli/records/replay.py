@@ -1,7 +1,9 @@
 """`blumfeld replay`: sends dead letters back to their origins, or copies a selection of records to another topic."""
 
+import gc
 import sys
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 import click
@@ -19,6 +21,8 @@ if TYPE_CHECKING:
     from tools.search.selection import Selection
 
 _AUDIENCES: Final = click.Choice(("failed-group", "all-groups"))
+#: More than the objects of one poll, which have no cycles. With the default, the collector visits each several times.
+_GC_THRESHOLD: Final = 50_000
 
 
 def _position(ctx: click.Context, param: click.Parameter, value: str | None) -> Position | None:
@@ -113,6 +117,8 @@ def replay(
         in_doubt=in_doubt,
         audience=None if audience is None else Audience(audience),
     )
+    click.get_current_context().call_on_close(partial(gc.set_threshold, *gc.get_threshold()))
+    gc.set_threshold(_GC_THRESHOLD)
     try:
         failures.run(run_replay.replay(registry, choice, pipe, sends=send))
     except run_replay.NeedsAudience as refusal:
