@@ -13,6 +13,7 @@ import pytest
 
 from blumfeld import ErrorCode, KafkaError, NewTopic, TopicPartition
 from blumfeld.sync import Admin, Producer, ShareConsumer
+from client.replay_headers import headers_for_group
 from tests.e2e.harness import blumfeld, running_cluster, wait_for
 
 pytestmark = pytest.mark.release
@@ -115,7 +116,8 @@ def test_redrive_sends_the_original_of_a_dead_letter_without_a_copy_and_names_on
         done = blumfeld("group", "redrive", "again", "-b", cluster.bootstrap, check=False)
         assert (done.returncode, "again/0 at offset 0 no longer exists" in done.stderr) == (1, True)
         job = take(consumer)
-        assert (job.value, job.headers, job.delivery_count) == (b"kept", (("trace", b"7"),), 1)
+        headers = (("trace", b"7"), *headers_for_group("again", "again", job.key, b"kept"))
+        assert (job.value, job.headers, job.delivery_count) == (b"kept", headers, 1)
 
 
 def test_long_work_keeps_its_record_and_closing_releases_it(cluster):
