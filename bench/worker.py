@@ -1,11 +1,15 @@
-"""Compares `Consumer.run` with pyrallel-consumer: one partition, 1,000 keys in order, and 100 handlers at once.
+"""Measures `Consumer.run` and `run_batches`: one partition, 1,000 keys in order, and 100 handlers at once.
 
     python bench/worker.py                              start a node of this checkout, measure, stop it
+    python bench/worker.py --old PYTHON                 also measure `run` of the checkout that this Python imports
     python bench/worker.py --pyrallel PYTHON            also measure pyrallel-consumer, which that Python has (3.12+)
     python bench/worker.py --bootstrap 127.0.0.1:9092   measure on a running cluster
 
-A handler sleeps for 10 ms, or only yields. Each worker runs in its own process, and is timed from its first record to
-its last. Each figure is the median of the runs, in records per second, and per second of the worker's CPU time.
+A handler sleeps for 10 ms, or only yields. The rows with tracing use OpenTelemetry's SDK, which samples every span and
+exports none. The last table compares batches of 500 and an empty handler with a loop that only polls.
+
+Each worker runs in its own process, and is timed from its first record to its last. Each figure is the median of the
+runs, in records per second, and per second of the worker's CPU time.
 """
 
 import argparse
@@ -18,14 +22,14 @@ import time
 import uuid
 from collections.abc import Callable
 from contextlib import ExitStack, nullcontext
+from functools import partial
 from statistics import median
 from typing import Any
 
 PORT = 22430
 KEYS = 1000
 CONCURRENCY = 100
-#: The time that a handler sleeps, and the number of records.
-WORKLOADS = ((0.01, 40_000), (0.0, 200_000))
+BATCH_RECORDS = 500
 
 
 class Tally:
@@ -44,23 +48,36 @@ class Tally:
         with self._lock:
             self._is_ordered &= self._offsets.get(key, -1) < offset
             self._offsets[key] = offset
-            self._finished += 1
-            if self._finished == 1:
-                self._began = time.monotonic(), time.process_time()
-            elif self._finished == self._count:
-                print(time.monotonic() - self._began[0], time.process_time() - self._began[1], int(self._is_ordered))
-                self._stop()
+            self.add(1)
+
+    def add(self, count: int) -> None:
+        if not self._finished:
+            self._began = time.monotonic(), time.process_time()
+        self._finished += count
+        if count and self._finished == self._count:
+            print(time.monotonic() - self._began[0], time.process_time() - self._began[1], int(self._is_ordered))
+            self._stop()
 
 
-async def run_blumfeld(bootstrap: str, topic: str, sleep_s: float, count: int) -> None:
+def settings(bootstrap: str, *, is_traced: bool = False) -> dict[str, str]:
+    given = {"bootstrap.servers": bootstrap, "group.id": uuid.uuid4().hex, "auto.offset.reset": "earliest"}
+    if is_traced:
+        from opentelemetry import trace
+        from opentelemetry.sdk.trace import TracerProvider
+
+        trace.set_tracer_provider(TracerProvider())
+        given["enable.tracing"] = "true"
+    return given
+
+
+async def run_blumfeld(bootstrap: str, topic: str, sleep_s: float, count: int, *, is_traced: bool = False) -> None:
     from client import Consumer
 
     async def handle(record: Any) -> None:
         await asyncio.sleep(sleep_s)
         tally.on_finished(record.key, record.offset)
 
-    group = uuid.uuid4().hex
-    async with Consumer(bootstrap_servers=bootstrap, group_id=group, auto_offset_reset="earliest") as consumer:
+    async with Consumer(settings(bootstrap, is_traced=is_traced)) as consumer:
         tally = Tally(count, consumer.stop)
         consumer.subscribe(topic)
         await consumer.run(handle, concurrency=CONCURRENCY)
@@ -74,10 +91,41 @@ def run_blocking(bootstrap: str, topic: str, sleep_s: float, count: int) -> None
             time.sleep(sleep_s)
         tally.on_finished(record.key, record.offset)
 
-    with Consumer(bootstrap_servers=bootstrap, group_id=uuid.uuid4().hex, auto_offset_reset="earliest") as consumer:
+    with Consumer(settings(bootstrap)) as consumer:
         tally = Tally(count, consumer.stop)
         consumer.subscribe(topic)
         consumer.run(handle, concurrency=CONCURRENCY)
+
+
+async def read_lists(
+    bootstrap: str, topic: str, _sleep_s: float, count: int, *, polls: bool = False, is_traced: bool = False
+) -> None:
+    from client import Consumer
+
+    async def handle(records: list[Any]) -> None:
+        tally.add(len(records))
+
+    async with Consumer(settings(bootstrap, is_traced=is_traced)) as consumer:
+        tally = Tally(count, consumer.stop)
+        consumer.subscribe(topic)
+        if not polls:
+            await consumer.run_batches(handle, max_records=BATCH_RECORDS)
+        while not consumer.is_stopped:
+            tally.add(len(await consumer.poll(1000, max_records=BATCH_RECORDS)))
+        await consumer.commit()
+
+
+def read_lists_blocking(bootstrap: str, topic: str, _sleep_s: float, count: int, *, polls: bool = False) -> None:
+    from client.sync import Consumer
+
+    with Consumer(settings(bootstrap)) as consumer:
+        tally = Tally(count, consumer.stop)
+        consumer.subscribe(topic)
+        if not polls:
+            consumer.run_batches(lambda records: tally.add(len(records)), max_records=BATCH_RECORDS)
+        while not consumer.is_stopped:
+            tally.add(len(consumer.poll(1000, max_records=BATCH_RECORDS)))
+        consumer.commit()
 
 
 async def run_pyrallel(bootstrap: str, topic: str, sleep_s: float, count: int) -> None:
@@ -102,8 +150,24 @@ async def run_pyrallel(bootstrap: str, topic: str, sleep_s: float, count: int) -
 
 WORKERS: dict[str, Callable[..., Any]] = {
     "blumfeld": run_blumfeld,
+    "blumfeld, tracing": partial(run_blumfeld, is_traced=True),
     "blumfeld.sync": run_blocking,
+    "old blumfeld": run_blumfeld,
+    "old blumfeld.sync": run_blocking,
     "pyrallel-consumer": run_pyrallel,
+}
+READERS: dict[str, Callable[..., Any]] = {
+    "poll": partial(read_lists, polls=True),
+    "run_batches": read_lists,
+    "run_batches, tracing": partial(read_lists, is_traced=True),
+    "sync poll": partial(read_lists_blocking, polls=True),
+    "sync run_batches": read_lists_blocking,
+}
+#: Each table's title, the time that a handler sleeps, the number of records, and the rows.
+TABLES = {
+    "slow": ("handlers of 10 ms", 0.01, 40_000, WORKERS),
+    "quick": ("handlers of 0 ms", 0.0, 200_000, WORKERS),
+    "batches": ("batches of 500", 0.0, 1_000_000, READERS),
 }
 
 
@@ -120,9 +184,9 @@ def measure(python: str, *arguments: object) -> tuple[float, float]:
 def compare(bootstrap: str, given: argparse.Namespace) -> None:
     from client import NewTopic, sync
 
-    pythons = dict.fromkeys(("blumfeld", "blumfeld.sync"), sys.executable)
-    pythons |= {"pyrallel-consumer": given.pyrallel} if given.pyrallel else {}
-    for sleep_s, count in WORKLOADS:
+    others = {"old blumfeld": given.old, "old blumfeld.sync": given.old, "pyrallel-consumer": given.pyrallel}
+    for title, sleep_s, count, rows in map(TABLES.get, given.table or TABLES):
+        pythons = {name: python for name in rows if (python := others.get(name, sys.executable))}
         topic, times = f"bench-{uuid.uuid4().hex[:8]}", {name: list[tuple[float, float]]() for name in pythons}
         with sync.Admin(bootstrap_servers=bootstrap) as admin:
             admin.create_topic(NewTopic(name=topic, partitions=1, replication_factor=1))
@@ -135,7 +199,7 @@ def compare(bootstrap: str, given: argparse.Namespace) -> None:
                         times[name].append(measure(python, name, bootstrap, topic, sleep_s, count))
             finally:
                 admin.delete_topics([topic])
-        print(f"{f'handlers of {sleep_s * 1000:.0f} ms':<22} {'records/s':>10} {'per CPU s':>10}")
+        print(f"{title:<22} {'records/s':>10} {'per CPU s':>10}")
         for name, results in times.items():
             rates = (f"{count / median(each):>10,.0f}" for each in zip(*results, strict=True))
             print(f"  {name:<20}", *rates, flush=True)
@@ -145,12 +209,14 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--bootstrap")
     parser.add_argument("--pyrallel", metavar="PYTHON")
+    parser.add_argument("--old", metavar="PYTHON")
+    parser.add_argument("--table", action="append", choices=TABLES, help="measure only this table")
     parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--work", nargs=5, help=argparse.SUPPRESS)
     given = parser.parse_args()
     if given.work:
         name, bootstrap, topic, sleep_s, count = given.work
-        if coroutine := WORKERS[name](bootstrap, topic, float(sleep_s), int(count)):
+        if coroutine := (WORKERS | READERS)[name](bootstrap, topic, float(sleep_s), int(count)):
             asyncio.run(coroutine)
         return
     from local import local_cluster

@@ -153,15 +153,17 @@ class Acknowledgements:
         self._on_skipped = on_skipped
         self._windows: dict[tuple[str, int], _Window] = {}
 
-    def track(self, records: Iterable[ConsumerRecord]) -> list[ConsumerRecord]:
+    def track(self, records: list[ConsumerRecord]) -> list[ConsumerRecord]:
         """Return the records with tickets. Call `room` for their partitions first."""
         tracked: list[ConsumerRecord] = []
-        for record in records:
-            copy = tuple.__new__(TrackedRecord, record)
-            window = self._windows[record[:2]]
-            copy._ticket = ticket = Ticket(record.offset, window.ownership)
-            window.add(ticket)
-            tracked.append(copy)
+        for run in split_by_partition(records):
+            window = self._windows[run[0][:2]]
+            add, ownership = window.add if window.ahead else window.read.append, window.ownership
+            for record in run:
+                copy = tuple.__new__(TrackedRecord, record)
+                copy._ticket = ticket = Ticket(record.offset, ownership)
+                add(ticket)
+                tracked.append(copy)
         return tracked
 
     def track_firsts(self, records: list[ConsumerRecord]) -> list[ConsumerRecord]:

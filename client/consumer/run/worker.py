@@ -38,6 +38,8 @@ if TYPE_CHECKING:
 _POLL_MS: Final = 1000
 #: While enough jobs are ready, polls are so far apart. A full window would otherwise cost a poll for each record.
 _BACKLOG_MS: Final = 20
+#: For batches, a poll takes the records of so many, because it costs more than its records do.
+_POLLS_AT_ONCE: Final = 4
 _REPORT_MS: Final = 500
 _OVERDUE_WARNINGS_MAX: Final = 10
 #: Handlers that never wait may keep the event loop for so long. Heartbeats and fetches then get these iterations.
@@ -71,7 +73,7 @@ class Polled(Protocol):
     def is_stopped(self) -> bool: ...
     @property
     def assignment(self) -> frozenset[TopicPartition]: ...
-    def poll(self, timeout_ms: int) -> Awaitable[list[ConsumerRecord[Any, Any]]]: ...
+    def poll(self, timeout_ms: int, *, max_records: int = ...) -> Awaitable[list[ConsumerRecord[Any, Any]]]: ...
     def wakeup(self) -> None: ...
     def health(self) -> ConsumerHealth: ...
     def commit_async(self, offsets: None, callback: Callable[..., None]) -> None: ...
@@ -135,11 +137,7 @@ class Worker:
                 self._dead_letters = DeadLetters(self._cluster, self._config, topic)
                 await self._dead_letters.check_topic()
             while not self._consumer.is_stopped and self.failure is None:
-                records = await self._consumer.poll(_POLL_MS)
-                self._on_polled(records)
-                has_backlog = self._scheduler.ready_count > 2 * self._options.concurrency
-                if has_backlog and len(records) < self._config.max_poll_records:
-                    await self._clock.sleep_ms(_BACKLOG_MS)
+                await self._read()
         except Exception as error:
             self._fail(error)
         finally:
@@ -180,6 +178,20 @@ class Worker:
                 )
 
     # Jobs.
+
+    async def _read(self) -> None:
+        if self.takes_batches:
+            records = await self._consumer.poll(_POLL_MS, max_records=_POLLS_AT_ONCE * self._config.max_poll_records)
+        else:
+            records = await self._consumer.poll(_POLL_MS)
+        self._on_polled(records)
+        ready_count, polled_count = self._scheduler.ready_count, len(records)
+        # Records that outlive the next poll cost the garbage collector more than their reading.
+        del records
+        if ready_count > 2 * self._options.concurrency and polled_count < self._config.max_poll_records:
+            await self._clock.sleep_ms(_BACKLOG_MS)
+        elif ready_count and self.takes_batches:
+            await asyncio.sleep(0)
 
     def _on_polled(self, records: list[ConsumerRecord]) -> None:
         assignment = self._consumer.assignment

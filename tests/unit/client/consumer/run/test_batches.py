@@ -31,7 +31,7 @@ def test_a_batch_starts_when_it_is_full_or_its_first_record_has_waited():
         add(fake, [None] * 19)
         batches, loop = [], asyncio.get_running_loop()
         began_s = loop.time()
-        async with new_consumer(fake, max_poll_records=4) as consumer:
+        async with new_consumer(fake, max_poll_records=1) as consumer:
             consumer.assign([A, B])
             task = asyncio.create_task(consumer.run_batches(handle, max_records=10, max_wait_ms=3000))
             await asyncio.sleep(2)
@@ -74,7 +74,7 @@ def test_the_window_limits_how_far_batches_get_past_a_failing_record():
                 raise LookupError
 
         add(fake, [None] * 100)
-        async with new_consumer(fake, max_poll_records=5, acknowledgement_window_records=20) as consumer:
+        async with new_consumer(fake, max_poll_records=1, acknowledgement_window_records=20) as consumer:
             consumer.assign([A])
             task = asyncio.create_task(consumer.run_batches(handle, order="none", retries=100))
             await asyncio.sleep(2)
