@@ -175,6 +175,21 @@ groups:
         annotations:
           summary: "Share group {{ $labels.group }} has given up records of {{ $labels.topic }}. See: blumfeld group describe"
 
+      # These two come from the health ports of Python workers, under any job name.
+      # A new worker may write dead letters before its first scrape, which `increase` alone would miss.
+      - alert: BlumfeldDeadLetters
+        expr: sum by (group) ((blumfeld_worker_dead_records_total unless blumfeld_worker_dead_records_total offset 10m) or increase(blumfeld_worker_dead_records_total[10m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Group {{ $labels.group }} has written new dead letters. See: blumfeld replay"
+
+      - alert: BlumfeldWorkerTrouble
+        expr: blumfeld_worker_healthy == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A worker of group {{ $labels.group }} makes no progress. See: http://{{ $labels.instance }}/health"
+
       - alert: BlumfeldLagUnknown
         expr: (min(blumfeld_cluster_incomplete_brokers{job="blumfeld-cluster"} + blumfeld_cluster_offline_coordinators{job="blumfeld-cluster"}) or vector(1)) > 0
         for: 5m

@@ -40,9 +40,13 @@ CLUSTER_FAULTS = {
     "ShareGroupGivesUp": ("blumfeld_share_group_given_up_records", 3, "3x15 4x4"),
     "LagUnknown": ("blumfeld_cluster_incomplete_brokers", 0, "_x20"),
 }
+WORKER_FAULTS = {
+    "DeadLetters": ("blumfeld_worker_dead_records_total", 3, "3x15 4x4"),
+    "WorkerTrouble": ("blumfeld_worker_healthy", 1, "0x20"),
+}
 
 
-def scenario(fault):
+def scenario(fault, own_samples=None):
     """A test for promtool in which everything but `fault` is healthy."""
     series = {
         'blumfeld_disk_size_bytes{job="blumfeld"}': "100x20",
@@ -51,9 +55,9 @@ def scenario(fault):
         'blumfeld_set_aside_bytes{job="blumfeld",instance="undo"}': "6x20",
         'blumfeld_cluster_offline_coordinators{job="blumfeld-cluster"}': "0x20",
     }
-    for job, faults in (("blumfeld", NODE_FAULTS), ("blumfeld-cluster", CLUSTER_FAULTS)):
+    for job, faults in (("blumfeld", NODE_FAULTS), ("blumfeld-cluster", CLUSTER_FAULTS), ("billing", WORKER_FAULTS)):
         for name, (metric, healthy, samples) in faults.items():
-            series[f'{metric}{{job="{job}"}}'] = samples if name == fault else f"{healthy}x20"
+            series[f'{metric}{{job="{job}"}}'] = (own_samples or samples) if name == fault else f"{healthy}x20"
     firing = [{"labels": f'{{alertname="Blumfeld{fault}"}}', "value": 1}] if fault else []
     query = 'count by (alertname) (ALERTS{alertstate="firing"})'
     return {
@@ -66,10 +70,12 @@ def scenario(fault):
 @pytest.mark.long
 @pytest.mark.skipif(not shutil.which("promtool"), reason="Prometheus is not installed: apt-get install prometheus")
 def test_each_alert_fires_for_its_fault_alone(tmp_path):
-    faults = [*NODE_FAULTS, *CLUSTER_FAULTS]
+    faults = [*NODE_FAULTS, *CLUSTER_FAULTS, *WORKER_FAULTS]
     [group] = yaml.safe_load(RULES.read_text())["groups"]
     assert {rule["alert"] for rule in group["rules"]} == {f"Blumfeld{name}" for name in faults}
     tests = tmp_path / "tests.yml"
-    tests.write_text(yaml.safe_dump({"rule_files": [str(RULES)], "tests": [*map(scenario, [None, *faults])]}))
+    of_new_worker = scenario("DeadLetters", "_x15 10x5")
+    scenarios = [*map(scenario, [None, *faults]), of_new_worker]
+    tests.write_text(yaml.safe_dump({"rule_files": [str(RULES)], "tests": scenarios}))
     done = subprocess.run(["promtool", "test", "rules", tests], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
