@@ -1,16 +1,13 @@
 # The tests and the deployment use this file: blumfeld apply blumfeld.yaml
 topics:
-  jobs: {partitions: 3, replicas: 3}
-queues:
-  workers:
-    configs: {share.auto.offset.reset: earliest}
+  orders: {partitions: 3, replicas: 3}
+  orders.dead: {partitions: 1, replicas: 3}
 services:
   api:
-    write: [jobs]
-    read: [jobs]
-    groups: [receipts]
+    write: [orders]
     password: {variable: API_PASSWORD}
-  worker:
-    read: [jobs]
-    groups: [workers]
-    password: {variable: WORKER_PASSWORD}
+  workers:
+    read: [orders]
+    write: [orders.dead]
+    groups: [billing, totals]
+    password: {variable: WORKERS_PASSWORD}

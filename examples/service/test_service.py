@@ -1,49 +1,69 @@
-"""The fixtures come with Blumfeld. They start three secured nodes with what blumfeld.yaml declares."""
+"""The fixtures come with Blumfeld. They start three secured nodes and a registry, with what blumfeld.yaml declares."""
 
 import os
+import socket
+import sqlite3
 import subprocess
 import sys
 import time
-from contextlib import suppress
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
+import httpx
 import pytest
 from api import app
 from fastapi.testclient import TestClient
 
-from blumfeld import DeserializationError
-
 
 @pytest.fixture
 def cluster(blumfeld_clean, monkeypatch):
-    """The web service runs in this process, with the credentials and the permissions of the service `api`."""
+    """Take three orders, with the credentials and the permissions of the service `api`."""
     for name, value in blumfeld_clean.service("api").environment.items():
         monkeypatch.setenv(name, value)
+    with TestClient(app) as client:
+        for number, cents in enumerate((700, 0, 300)):
+            assert client.post("/orders", json={"id": number, "customer": "ada", "cents": cents}).status_code == 202
     return blumfeld_clean
 
 
-def test_a_queued_job_is_done_although_its_leader_is_killed(cluster):
-    with TestClient(app) as client:
-        assert client.post("/jobs", json={"number": "seven"}).status_code == 422
-        partition = client.post("/jobs", json={"number": 7}).json()["partition"]
-
-    cluster.kill(cluster.leader("jobs", partition))
-
-    command = [sys.executable, Path(__file__).with_name("worker.py")]
-    variables = os.environ | cluster.service("worker").environment
-    with subprocess.Popen(command, env=variables, stdout=subprocess.PIPE, text=True) as worker:
+@contextmanager
+def running(cluster, program, **variables):
+    variables = os.environ | cluster.service("workers").environment | variables
+    with subprocess.Popen([sys.executable, Path(__file__).with_name(program)], env=variables) as worker:
         try:
-            assert worker.stdout.readline() == "7 squared is 49\n"
+            yield
         finally:
             worker.terminate()
+    assert worker.returncode == 0
 
 
-def test_a_receipt_that_cannot_be_sent_makes_the_service_unhealthy(cluster):
-    with suppress(DeserializationError), TestClient(app) as client:
-        assert client.get("/health").status_code == 200
-        cluster.send("jobs", "not a job")
-        for _ in range(600):
-            if (response := client.get("/health")).status_code == 503:
-                break
-            time.sleep(0.1)
-    assert "cannot be deserialized" in response.json()["detail"]
+def wait_for(condition):
+    for _ in range(600):
+        with suppress(httpx.TransportError, sqlite3.OperationalError):
+            if condition():
+                return
+        time.sleep(0.1)
+    pytest.fail("the workers have not got there within a minute")
+
+
+def total(database, table):
+    with closing(sqlite3.connect(database)) as connection:
+        return connection.execute(f"SELECT count(*), sum(cents) FROM {table}").fetchone()
+
+
+def test_orders_are_stored_although_a_node_is_killed(cluster, tmp_path):
+    cluster.kill(cluster.leader("orders", 0))
+    with running(cluster, "totals.py", DATABASE=str(database := tmp_path / "shop.db")):
+        wait_for(lambda: total(database, "sales") == (3, 1000))
+
+
+def test_billing_reports_an_outage_and_gives_up_only_the_bad_order(cluster, tmp_path):
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        address = f"127.0.0.1:{free.getsockname()[1]}"
+    database = tmp_path / "missing" / "shop.db"
+    with running(cluster, "billing.py", DATABASE=str(database), HEALTH=address):
+        wait_for(lambda: "the database is down" in httpx.get(f"http://{address}/health").text)
+        database.parent.mkdir()
+        wait_for(lambda: total(database, "bills") == (2, 1000))
+        health = httpx.get(f"http://{address}/health").raise_for_status().json()
+    assert health["dead_records"] == 1

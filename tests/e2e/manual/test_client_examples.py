@@ -24,7 +24,7 @@ def examples_of(page):
     """Return the page's programs that have a loop or call `run`, without the lines that end them early."""
     blocks = re.findall(r"```python\n(.*?)```", (ROOT / page).read_text(), re.DOTALL)
     endless = [re.sub(r".*# only to end this example\n", "", each) for each in blocks]
-    return [each for each in endless if re.search(r"consumer\.(run|poll)\(| in consumer:", each)]
+    return [each for each in endless if re.search(r"consumer\.(run|run_batches|poll)\(| in consumer:", each)]
 
 
 def all_examples():
@@ -149,7 +149,7 @@ def test_no_example_skips_an_order_or_processes_an_aborted_one(tmp_path):
         cluster.create_topic("orders", partitions=2, replicas=1)
         cluster.create_topic("orders.dead", replicas=1)
         examples = [Example(number, *each, cluster, tmp_path) for number, each in enumerate(all_examples())]
-        assert len(examples) == 7
+        assert len(examples) == 8
         for example in examples:
             stack.callback(example.kill)
         shop = Shop(cluster, examples, stack)
