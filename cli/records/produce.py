@@ -1,5 +1,6 @@
 """`blumfeld produce`: lines, JSON documents or CSV rows become records."""
 
+from functools import partial
 from typing import IO
 
 import click
@@ -146,7 +147,7 @@ def produce(
     from cli.records import run_produce
     from cli.records.standard_input import head_of, is_regular_file
     from tools.files.documents import CsvSplitter, JsonSplitter
-    from tools.files.input_records import record_converter
+    from tools.files.input_records import plain_csv_records, record_converter
     from tools.files.line_checks import LineChecks
 
     given = [name for name in FORMATS_OF if click.get_current_context().params[name]]
@@ -218,6 +219,7 @@ def produce(
                 is_export=style == "json", key_field=key_field, encoded=encoded, keeps_partition=keep_partitions
             ),
             encoding=encoding,
+            take_plain=partial(plain_csv_records, csv, key_field) if csv and not encode_key else None,
         )
         return run_produce.Input(source=source, documents=documents, records_per_second=rate)
 

@@ -5,6 +5,8 @@ import io
 import json
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator
+from itertools import chain, repeat
+from json.encoder import encode_basestring
 from typing import Any, Final, NamedTuple, NoReturn
 
 _SPACE: Final = re.compile("[ \t\r\n\ufeff]*")
@@ -19,6 +21,7 @@ _UNFINISHED_NAME: Final = re.compile(r'"(?:[^"\\\n]|\\.)*+(?:\\|"[ \t\r\n]*+:?[ 
 #: The name of the first array of a document.
 _WRAPPED_ARRAY: Final = re.compile(r'\{[^\[\]]*?"([^"\\]{1,80})"\s*:\s*\[')
 _WRAPPER_CHARS_MAX: Final = 4096
+_ESCAPED_BYTES: Final = bytes(range(0x20)) + b'"\\'
 _DELIMITERS: Final = "\t;,|"
 #: How people and spreadsheets label a row of totals.
 _TOTAL: Final = re.compile(
@@ -71,16 +74,26 @@ def parse_cell(text: str) -> Any:
 
 def dump(content: Any) -> str:
     """Return the JSON text of a document's content, or of a part of it."""
+    if type(content) is str:
+        return encode_basestring(content)
     if isinstance(content, dict):
-        return "{" + ",".join(f"{dump(name)}:{dump(each)}" for name, each in content.items()) + "}"
+        return "{" + ",".join([f"{encode_basestring(name)}:{dump(each)}" for name, each in content.items()]) + "}"
     if isinstance(content, list):
         return "[" + ",".join(map(dump, content)) + "]"
     return content if isinstance(content, Number) else _ENCODER.encode(content)
 
 
+def is_text(text: str) -> bool:
+    """Return False if `TextDecoder` has met bytes that are not text."""
+    try:
+        # This is much faster than the search, and fails for any surrogate.
+        return b"\0" not in text.encode()
+    except UnicodeEncodeError:
+        return not _NOT_TEXT.search(text)
+
+
 def check_encoding(text: str, line: int) -> None:
-    """Raise NotText if `TextDecoder` has met bytes that are not text."""
-    if _NOT_TEXT.search(text):
+    if not is_text(text):
         raise NotText(line)
 
 
@@ -218,6 +231,26 @@ def _is_unfinished(text: str, start: int) -> bool:
     return False
 
 
+class Table(NamedTuple):
+    """CSV rows that have one line each. `cells` has the cells of one row after another."""
+
+    first_line: int
+    names: list[str]
+    cells: list[str]
+
+    def column(self, name: str) -> list[str]:
+        return self.cells[self.names.index(name) :: len(self.names)]
+
+    def documents(self) -> list[bytes]:
+        """Return the `dump` of each row as an object."""
+        data = "".join(self.cells).encode()
+        needs_escapes = any(byte in data for byte in _ESCAPED_BYTES)
+        slot, cells = ("%s", map(encode_basestring, self.cells)) if needs_escapes else ('"%s"', self.cells)
+        row = ",".join(f"{dump(name).replace('%', '%%')}:{slot}" for name in self.names)
+        rows = "\n".join([f"{{{row}}}"] * (len(self.cells) // len(self.names)))
+        return (rows % tuple(cells)).encode().split(b"\n")
+
+
 class CsvSplitter:
     """Reads each row as an object with the header's names. Cells are strings, except in `json_columns`.
 
@@ -241,7 +274,8 @@ class CsvSplitter:
         self._skip_lines = skip_lines
         self._json_columns = json_columns
         self._set_types = set_types
-        self._names: list[str] = []
+        #: Empty until the header is read.
+        self.names: list[str] = []
         #: Whether the header has a space after each delimiter. Such spaces are then not part of the cells.
         self._is_spaced = False
         #: The number of rows below the header, and the line and the cells of the latest.
@@ -252,20 +286,20 @@ class CsvSplitter:
 
     def feed(self, text: str, *, is_last: bool) -> Iterator[Document]:
         """Raises BadLine."""
-        lines = io.StringIO(self.rest + text, newline="").readlines()
+        lines = _lines_of(self.rest + text)
         unfinished = lines.pop() if lines and not is_last and not lines[-1].endswith("\n") else ""
         first = 0
-        while not self._names and first < len(lines) and self._precedes_header(lines[first]):
+        while not self.names and first < len(lines) and self._precedes_header(lines[first]):
             first, self.line = first + 1, self.line + 1
         lines, taken = lines[first:], 0
-        if not self._names and lines:
+        if not self.names and lines:
             check_encoding(lines[0], self.line)
-        if not self._names and (header := _unquoted_row(lines)):
+        if not self.names and (header := _unquoted_row(lines)):
             likely = max(_DELIMITERS, key=header.count)
             self._may_be_title |= self._delimiter is None and likely not in header
             self._delimiter = delimiter = self._delimiter or (likely if likely in header else ",")
             self._is_spaced = 0 < header.count(delimiter) == header.count(f"{delimiter} ")
-        rows = csv.reader(lines, delimiter=self._delimiter or ",", strict=True, skipinitialspace=self._is_spaced)
+        rows = self._reader(lines)
         try:
             for cells in rows if self._delimiter or is_last else ():
                 if (content := self._content(cells)) is not None:
@@ -279,13 +313,49 @@ class CsvSplitter:
                 raise BadLine(self.line, f"a quotation mark is not closed, or not doubled ({error})") from None
         self.rest = "".join(lines[taken:]) + unfinished
 
+    def feed_plain(self, text: str) -> Table | None:
+        """Like `feed`, but much faster, if each completed line is a valid row of strings. Otherwise return None.
+
+        After None nothing has changed, and `feed` must read the text. The last piece always needs `feed`.
+        """
+        if not self.names or self._may_be_title or self._json_columns or self._set_types is not None:
+            return None
+        whole, line_break, rest = (self.rest + text).rpartition("\n")
+        if not line_break or not is_text(whole) or (cells := self._cells_of(whole + line_break)) is None:
+            return None
+        table, width = Table(self.line, self.names, cells), len(self.names)
+        # An empty row is no record.
+        if not any(all(map(str.strip, table.column(name))) for name in self.names):
+            return None
+        row_count = len(cells) // width
+        self.rest, self.line, self._rows = rest, self.line + row_count, self._rows + row_count
+        self._last_row = self.line - 1, cells[-width:]
+        return table
+
+    def _cells_of(self, text: str) -> list[str] | None:
+        """Return the cells of whole lines, if each line is a row as wide as the header."""
+        delimiter, width = self._delimiter or ",", len(self.names)
+        unix_text = text.replace("\r\n", "\n") if "\r" in text else text
+        if not (self._is_spaced or '"' in text or "\r" in unix_text):
+            lines = unix_text.split("\n")[:-1]
+            is_even = set(map(str.count, lines, repeat(delimiter))) == {width - 1}
+            return delimiter.join(lines).split(delimiter) if is_even else None
+        try:
+            rows = list(self._reader(lines := _lines_of(text)))
+        except csv.Error:
+            return None
+        return list(chain.from_iterable(rows)) if len(rows) == len(lines) and set(map(len, rows)) == {width} else None
+
+    def _reader(self, lines: list[str]) -> Any:
+        return csv.reader(lines, delimiter=self._delimiter or ",", strict=True, skipinitialspace=self._is_spaced)
+
     def advice(self) -> str:
         """Return the likely cure for an unfinished row that is too large, or nothing."""
         return " -> close its quotation mark" if '"' in self.rest else ""
 
     def warnings(self) -> list[str]:
         """After the last piece, name a row that is probably not meant as a record."""
-        if self._names[: len(_EXPORT_COLUMNS)] == _EXPORT_COLUMNS:
+        if self.names[: len(_EXPORT_COLUMNS)] == _EXPORT_COLUMNS:
             return ["each row of this export became a JSON value -> to load the records themselves, export JSON"]
         line, cells = self._last_row
         label = next(filter(None, map(str.strip, cells)), "")
@@ -303,25 +373,25 @@ class CsvSplitter:
         if not (text := "".join(cells)).strip():
             return None
         check_encoding(text, self.line)
-        if not self._names:
+        if not self.names:
             self._read_header(cells)
             return None
-        width = len(self._names)
+        width = len(self.names)
         if len(cells) < width or any(cells[width:]):
             raise BadLine(self.line, f"the header has {width} columns and this row {len(cells)} -> {_HEADER_ADVICE}")
         self._rows, self._last_row = self._rows + 1, (self.line, cells)
-        content: dict[str, Any] = dict(zip(self._names, cells, strict=False))
+        content: dict[str, Any] = dict(zip(self.names, cells, strict=False))
         for name in self._json_columns:
             try:
                 content[name] = _DECODER.decode(content[name].strip() or "null")
             except (ValueError, RecursionError):
                 raise BadLine(self.line, f"{name} is {content[name][:40]!r}, not JSON such as 1.5 or true") from None
         if self._set_types is not None:
-            self._set_types(content, (name for name in self._names if name not in self._json_columns))
+            self._set_types(content, (name for name in self.names if name not in self._json_columns))
         return content
 
     def _read_header(self, cells: list[str]) -> None:
-        self._names = names = [cell.strip() for cell in cells]
+        self.names = names = [cell.strip() for cell in cells]
         while not names[-1]:
             names.pop()
         if len(set(names)) < len(names):
@@ -329,6 +399,10 @@ class CsvSplitter:
         for name in self._json_columns:
             if name not in names:
                 raise BadLine(self.line, f"there is no column {name}; the columns are {', '.join(names[:20])}")
+
+
+def _lines_of(text: str) -> list[str]:
+    return io.StringIO(text, newline="").readlines()
 
 
 def _unquoted_row(lines: list[str]) -> str:

@@ -2,10 +2,12 @@
 
 import base64
 import json
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from functools import partial
+from itertools import count, repeat
 from typing import Any, Final, NamedTuple
 
+from client.producer.bulk_producer import NumberedRecord
 from tools.files.documents import BadLine, CsvSplitter, Document, JsonSplitter, Number, dump
 from tools.files.formats import ESCAPED_SIZE_FACTOR
 from tools.reports.record_filter import field_at
@@ -29,6 +31,19 @@ class InputRecord(NamedTuple):
     headers: tuple[tuple[str, bytes | None], ...] = ()
     timestamp_ms: int | None = None
     partition: int | None = None
+
+
+def numbered(first_line: int, keys: Iterable[bytes | None], values: Iterable[bytes]) -> Iterator[NumberedRecord]:
+    """Return the records of consecutive lines, as plain tuples with the fields of `InputRecord`."""
+    return zip(count(first_line), keys, values, repeat(()), repeat(None), repeat(None))
+
+
+def plain_csv_records(splitter: CsvSplitter, key_field: str | None, text: str) -> Iterator[NumberedRecord] | None:
+    """Return what `value_record` makes of the rows that `text` completes, if `CsvSplitter.feed_plain` takes them."""
+    if (key_field is not None and key_field not in splitter.names) or (table := splitter.feed_plain(text)) is None:
+        return None
+    keys = repeat(None) if key_field is None else map(str.encode, table.column(key_field))
+    return numbered(table.first_line, keys, table.documents())
 
 
 def read_records(

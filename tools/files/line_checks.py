@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from client.wording import count
-from tools.files.documents import BadLine, NotText, check_encoding
+from tools.files.documents import BadLine, NotText, check_encoding, is_text
 from tools.files.formats import MAY_BE_EXPORT, is_json_lines, may_be_export
 
 _AS_THEY_ARE: Final = "to send the lines as they are, use --format lines"
@@ -43,6 +43,14 @@ class LineChecks:
             raise NotText(1)
         if self.is_guessed and may_be_export(b"\n".join(lines[:_HEAD_LINES]).decode(errors="replace")):
             raise BadLine(1, MAY_BE_EXPORT)
+
+    def passes_all(self, lines: Sequence[bytes]) -> bool:
+        """Return True if `check` would find nothing in any of the lines. After False, each line needs `check`."""
+        if not self._is_text:
+            return True
+        if self.is_json or not is_text(text := b"\n".join(lines).decode(errors="surrogateescape")):
+            return False
+        return not self._is_file or ("\r" not in text and all(map(bytes.strip, lines)))
 
     def check(self, number: int, line: bytes) -> None:
         """Examine a line that becomes a record. Raises BadLine."""

@@ -19,6 +19,7 @@ class TextDecoder:
         self._decoder = codecs.getincrementaldecoder(self._encoding)("surrogateescape")
         # A codec such as utf-16-le keeps the mark.
         self._mark = "\ufeff" if encoding else ""
+        self._is_default, self._has_begun = not encoding, False
 
     def feed(self, chunk: bytes, *, is_last: bool) -> str:
         try:
@@ -26,8 +27,16 @@ class TextDecoder:
         except UnicodeError:
             raise ValueError(f"the input is not valid {self._encoding} -> name its encoding with --encoding") from None
         if text:
-            text, self._mark = text.removeprefix(self._mark), ""
+            text, self._mark, self._has_begun = text.removeprefix(self._mark), "", True
         return text
+
+    def feed_for_utf8(self, chunk: bytes, *, is_last: bool) -> bytes:
+        """Like `utf8_of` after `feed`, but a piece may end within a character. UTF-8 is only passed on."""
+        if not (self._is_default and self._has_begun):
+            return utf8_of(self.feed(chunk, is_last=is_last))
+        unfinished, state = self._decoder.getstate()
+        self._decoder.setstate((b"", state))
+        return unfinished + chunk
 
 
 def utf8_of(text: str) -> bytes:
@@ -45,6 +54,6 @@ class LineSplitter:
         self._suffix = b"" if exact else b"\r"
 
     def feed(self, chunk: bytes, *, is_last: bool) -> list[bytes]:
-        lines = (self.rest + chunk).split(self._delimiter)
+        lines = (data := self.rest + chunk).split(self._delimiter)
         self.rest = b"" if is_last and lines[-1] else lines.pop()
-        return [line.removesuffix(self._suffix) for line in lines]
+        return [line.removesuffix(self._suffix) for line in lines] if self._suffix and self._suffix in data else lines

@@ -1,0 +1,50 @@
+"""A producer for loads of many records, whose results are only counted."""
+
+from collections.abc import Iterable, Iterator
+
+from client.producer.open_batches import append_to_open
+from client.producer.producer import Producer
+from cluster.records.record import Headers
+
+#: The caller's own number for a record, and its key, value, headers, timestamp and partition.
+NumberedRecord = tuple[int, bytes | None, bytes | None, Headers, int | None, int | None]
+
+
+class BulkProducer(Producer):
+    #: The number of records that `append_all` has queued.
+    appended = 0
+
+    def append_all(
+        self, topic: str, records: Iterable[NumberedRecord], default_partition: int | None, last_headers: Headers
+    ) -> Iterator[NumberedRecord]:
+        """Put records into the open batches, and yield each one that needs `send`, such as the first of a batch.
+
+        The caller must send that record, with the default partition and the last headers, before it takes the next.
+        The records between two of these get the same time, so `records` must not wait. Not for transactions.
+        """
+        assert self._transactions is None, "only `send` checks that a transaction is open"
+        append_keyless, batches, now_ms = self._intake.append_keyless, self._plain_batches.get(topic), self._wall_ms()
+        appended = self.appended
+        try:
+            for record in records:
+                _, key, value, headers, timestamp_ms, partition = record
+                if batches is not None:
+                    fields = key, value, now_ms if timestamp_ms is None else timestamp_ms, headers + last_headers
+                    if partition is None:
+                        partition = default_partition
+                    if (
+                        append_keyless(topic, batches, fields, 0)
+                        if key is None and partition is None
+                        else append_to_open(batches, partition, fields, 0)
+                    ) is not None:
+                        appended += 1
+                        continue
+                self._count(appended)
+                yield record
+                batches, now_ms = self._plain_batches.get(topic), self._wall_ms()
+        finally:
+            self._count(appended)
+
+    def _count(self, appended: int) -> None:
+        self.appended = appended
+        self._sender.open_batches.update_counters()
