@@ -241,14 +241,17 @@ def start(
     from cli.records.record_format import (
         FormatError,
         Render,
+        RenderAll,
         compile_format,
         filtered,
         render_json,
         render_kcat_json,
+        unless,
     )
     from cli.records.results import CountPrinter, Printer, Results, csv_start
     from cluster.host.clock import SystemClock
     from tools.positions import PositionError, parse_position
+    from tools.reports.records import render_json_lines
     from tools.search.columns import CsvFormat, split_paths
     from tools.search.content import FilterError
     from tools.search.selection import Selection
@@ -267,6 +270,7 @@ def start(
     notes = [wanted.notes, wanted.undecoded_notes] if isinstance(wanted, Selection) else []
     try:
         render: Render
+        render_all: RenderAll | None = None
         if count_by is not None:
             printer = CountPrinter(count_by, "json" if as_json else "table" if csv_columns is None else "csv")
             render = printer.render
@@ -276,10 +280,11 @@ def start(
             render = (lambda record: printable_bytes(csv.render(record))) if sys.stdout.isatty() else csv.render
             notes.append(csv.columns.notes)
         elif as_json:
-            render = render_kcat_json if like_kcat else render_json
+            render, render_all = (render_kcat_json, None) if like_kcat else (render_json, render_json_lines)
         else:
             template = "%s\\n" if template is None else template
             render = compile_format(template, for_terminal=sys.stdout.isatty(), null=b"NULL" if shows_nulls else b"")
+            render_all = render.render_all
         now_ms = SystemClock().wall_ms()
         position = parse_position(begin or "beginning", now_ms)
         option = "--until"
@@ -290,10 +295,12 @@ def start(
         raise click.BadParameter(str(error), param_hint="--columns" if count_by is None else "--count-by") from None
     except PositionError as error:
         raise click.BadParameter(str(error), param_hint="-o" if like_kcat else option) from None
-    output = filtered(render, wanted)
+    output, render_all = filtered(render, wanted), render_all if wanted is None else None
     if registry is not None and decodings and set(decodings.values()) != {"text"}:
-        from cli.records.schemas import decoding
+        from cli.records.schemas import decodes_only_with_id, decoding
+        from tools.search.decoding import may_have_schema_id
 
+        render_all = unless(render_all, may_have_schema_id) if decodes_only_with_id(decodings) else None
         required = None
         if isinstance(printer, CountPrinter):
             required = printer.columns.parts
@@ -303,7 +310,7 @@ def start(
             render, registry, decodings, wanted, printed_as_stored, needs_registry=needs_registry, required=required
         )
     if registry is not None and registry.is_default and "value" in printed_as_stored and not quiet:
-        output = _with_decoding_hint(output)
+        output, render_all = _with_decoding_hint(output), unless(render_all, _seems_encoded)
     if share is not None:
         from cli.records import run_share
 
@@ -327,8 +334,13 @@ def start(
         filters_times=not like_kcat,
     )
     is_search = wanted is not None or latest or count_by is not None
-    results = Results(output, printer, latest=latest, is_search=is_search, notes=notes)
+    results = Results(output, printer, render_all=render_all, latest=latest, is_search=is_search, notes=notes)
     run_watched(run_consume.consume(target, options, results, quiet=quiet), target)
+
+
+def _seems_encoded(record: "ConsumerRecord") -> bool:
+    """Return whether the value begins with a zero and four bytes of a small id."""
+    return (value := record.value or b"").startswith(b"\0\0") and any(value[2:5])
 
 
 def _with_decoding_hint(render: "FilteredRender") -> "FilteredRender":
@@ -336,8 +348,7 @@ def _with_decoding_hint(render: "FilteredRender") -> "FilteredRender":
 
     def render_with_hint(record: "ConsumerRecord") -> bytes | None:
         nonlocal is_due
-        # A zero and four bytes of a small id.
-        if is_due and (value := record.value) and value[:2] == b"\0\0" and any(value[2:5]):
+        if is_due and _seems_encoded(record):
             is_due = False
             click.echo("values seem to have a schema id, and are printed as stored -> for JSON, add --decode", err=True)
         return render(record)

@@ -9,7 +9,7 @@ On a terminal, control characters in the record are escaped.
 """
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Final
 
 from cli.terminal import printable_bytes
@@ -22,6 +22,8 @@ from tools.search.selection import Selection
 Render = Callable[[ConsumerRecord], bytes]
 #: Returns None for a record that a filter leaves out.
 FilteredRender = Callable[[ConsumerRecord], bytes | None]
+#: Renders all the records of a poll at once, or returns None if each of them needs its own `FilteredRender`.
+RenderAll = Callable[[Sequence[ConsumerRecord]], bytes | None]
 
 _ESCAPES: Final = {"n": b"\n", "t": b"\t", "r": b"\r", "0": b"\0", "\\": b"\\"}
 _BYTE: Final = re.compile(r"\\x([0-9A-Fa-f]{2})")
@@ -61,6 +63,11 @@ def filtered(render: Render, wanted: RecordFilter | Selection | None) -> Filtere
     return lambda record: render(record) if wanted.matches(record) else None
 
 
+def unless(render_all: RenderAll | None, is_special: Callable[[ConsumerRecord], bool]) -> RenderAll | None:
+    """Return a `render_all` that declines the polls with a special record."""
+    return render_all and (lambda records: None if any(map(is_special, records)) else render_all(records))
+
+
 def unescape(text: str) -> bytes:
     """Return `text` as bytes with its backslash escapes resolved. Raises FormatError."""
     return _unescaped(text, 0, len(text))
@@ -87,7 +94,24 @@ def _unescaped(text: str, position: int, end: int) -> bytes:
     return bytes(out)
 
 
-def compile_format(text: str, *, for_terminal: bool = False, null: bytes = b"") -> Render:
+class Template:
+    """A compiled format string. It is a `Render`."""
+
+    def __init__(self, pieces: list[bytes | Render]) -> None:
+        self._pieces = pieces
+
+    def __call__(self, record: ConsumerRecord) -> bytes:
+        return b"".join([piece if isinstance(piece, bytes) else piece(record) for piece in self._pieces])
+
+    def render_all(self, records: Sequence[ConsumerRecord]) -> bytes:
+        width = len(self._pieces)
+        parts = [b""] * (width * len(records))
+        for index, piece in enumerate(self._pieces):
+            parts[index::width] = [piece] * len(records) if isinstance(piece, bytes) else map(piece, records)
+        return b"".join(parts)
+
+
+def compile_format(text: str, *, for_terminal: bool = False, null: bytes = b"") -> Template:
     """Compile a format string into a render function. `null` replaces keys and values that are null or empty.
 
     Raises FormatError.
@@ -112,8 +136,7 @@ def compile_format(text: str, *, for_terminal: bool = False, null: bytes = b"") 
         position = percent_at + 2
     if for_terminal:
         pieces = [piece if isinstance(piece, bytes) else _escaped_for_terminal(piece) for piece in pieces]
-    merged = _merged(pieces)
-    return lambda record: b"".join(piece if isinstance(piece, bytes) else piece(record) for piece in merged)
+    return Template([piece for piece in _merged(pieces) if piece])
 
 
 def _escaped_for_terminal(render: Render) -> Render:

@@ -12,7 +12,7 @@ from typing import Final
 from cli.failures import CommandFailed
 from cli.output import count, table
 from cli.records.progress_line import ProgressLine
-from cli.records.record_format import FilteredRender
+from cli.records.record_format import FilteredRender, RenderAll
 from cli.terminal import echo
 from client.consumer.record_reader import ConsumerRecord
 from tools.search.columns import Columns, csv_row
@@ -83,18 +83,23 @@ class CountPrinter(Printer):
 
 
 class Results:
-    """Passes the matches on to `printer`, with `latest` only in the end. `notes` return warnings."""
+    """Passes the matches on to `printer`, with `latest` only in the end. `notes` return warnings.
+
+    `render_all` is a shortcut for a `render` that leaves out no record, and whose lines are printed as they are.
+    """
 
     def __init__(
         self,
         render: FilteredRender,
         printer: Printer | None = None,
         *,
+        render_all: RenderAll | None = None,
         latest: bool = False,
         is_search: bool = False,
         notes: Sequence[Callable[[], list[str]]] = (),
     ) -> None:
         self._render, self._printer, self._notes = render, printer or Printer(), notes
+        self._render_all = render_all
         self._table = LatestTable[bytes](TABLE_BYTES_MAX) if latest else None
         self.matches = 0
         #: Whether the output does not show how much was read, so that a summary must.
@@ -110,17 +115,24 @@ class Results:
                 raise CommandFailed(str(error)) from None
             self.matches = len(self._table)
             return len(records)
+        is_within_limit = limit is None or self.matches + len(records) <= limit
+        if records and is_within_limit and self._render_all and (text := self._render_all(records)) is not None:
+            self._print([text], len(records), progress)
+            return len(records)
         lines, unexamined = [], iter(records)
         for line in map(self._render, unexamined):
             if line is not None:
                 lines.append(line)
                 if self.matches + len(lines) == limit:
                     break
-        self.matches += len(lines)
+        self._print(lines, len(lines), progress)
+        return len(records) - len(list(unexamined))
+
+    def _print(self, lines: Sequence[bytes], match_count: int, progress: ProgressLine) -> None:
+        self.matches += match_count
         if lines and not isinstance(self._printer, CountPrinter) and sys.stdout.isatty():
             progress.clear()
         self._printer.write(lines)
-        return len(records) - len(list(unexamined))
 
     def finish(self) -> None:
         """Print what needs all records. The caller has read them all."""

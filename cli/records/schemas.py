@@ -20,6 +20,10 @@ if TYPE_CHECKING:
     from tools.files.column_types import ColumnTypes
 
 
+def decodes_only_with_id(decodings: Mapping[str, str]) -> bool:
+    return set(decodings.values()) <= {"auto", "text"}
+
+
 def decoding(
     render: Render,
     registry: RegistryTarget,
@@ -40,7 +44,7 @@ def decoding(
     if fields := [field for field, chosen in decodings.items() if chosen in WITH_REGISTRY]:
         with connected(registry) as client:
             decoders = {field: JsonDecoder(client, field, _warn) for field in fields}
-    needs_id = set(decodings.values()) <= {"auto", "text"}
+    needs_id = decodes_only_with_id(decodings)
     render_stored = filtered(render, wanted)
     warned: set[str] = set()
     problems: dict[str, Problem] = {}

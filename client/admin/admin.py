@@ -1,8 +1,8 @@
 """The `Admin` client and its calls for topics, configs and records.
 
-The other calls come from mixins, one module per subject: groups, transactions, features, cluster, quorum, history,
-users, ACLs and quotas. They translate between the admin APIs and plain values. A call on several resources returns a
-result or an error for each; a call on one resource raises its error.
+The other calls come from mixins, one module per subject: offsets, groups, transactions, features, cluster, quorum,
+history, users, ACLs and quotas. They translate between the admin APIs and plain values. A call on several resources
+returns a result or an error for each; a call on one resource raises its error.
 
 Transient errors are retried, and so is a request whose response was lost. An "already exists" error after a retry may
 therefore mean that the first attempt succeeded; the error message points this out.
@@ -23,6 +23,7 @@ from client.admin.cluster import ClusterAdmin
 from client.admin.features import FeatureAdmin
 from client.admin.groups import GroupAdmin
 from client.admin.history import HistoryAdmin
+from client.admin.offsets import OffsetAdmin
 from client.admin.quorum import QuorumAdmin
 from client.admin.quotas import QuotaAdmin
 from client.admin.share_groups import ShareGroupAdmin
@@ -34,7 +35,6 @@ from client.network.connection import Connection
 from client.network.leader_requests import LeaderEpochs, ask_leaders
 from client.network.metadata import TopicMetadata, topic_metadata
 from client.network.retry import TRANSIENT, TRANSIENT_OR_UNKNOWN_TOPIC, Deadline
-from client.offsets import READ_UNCOMMITTED, OffsetAndTimestamp, list_offsets
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
 from cluster.wire.messages.configs import (
@@ -157,6 +157,7 @@ class CreatedTopic:
 
 @check_arguments
 class Admin(
+    OffsetAdmin,
     GroupAdmin,
     ShareGroupAdmin,
     TransactionAdmin,
@@ -374,16 +375,6 @@ class Admin(
         await self._cluster.retrying(attempt, deadline)
 
     # Records.
-
-    async def list_offsets(
-        self,
-        wanted: Mapping[TopicPartition, int],
-        *,
-        isolation_level: int = READ_UNCOMMITTED,
-        timeout_ms: int | None = None,
-    ) -> dict[TopicPartition, OffsetAndTimestamp | KafkaError]:
-        """Look up an offset per partition, by timestamp (ms since the epoch) or LATEST, EARLIEST or MAX_TIMESTAMP."""
-        return await list_offsets(self._cluster, wanted, isolation_level, self._cluster.deadline(timeout_ms))
 
     async def delete_records(
         self, before: Mapping[TopicPartition, int], *, timeout_ms: int | None = None

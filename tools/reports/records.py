@@ -3,12 +3,20 @@
 import base64
 import json
 import re
+from collections.abc import Iterable
+from json.encoder import encode_basestring as _quoted
 from typing import Any, Final
 
 from client.consumer.record_reader import ConsumerRecord
 from cluster.records.batch import TimestampType
 
-_EXTRA_CONTROLS: Final = re.compile("[\x7f-\x9f\u202a-\u202e\u2066-\u2069]")
+#: JSON escapes only the C0 controls. These are DEL, the C1 and the bidi controls in UTF-8, by their first byte.
+_EXTRA_CONTROLS: Final = {
+    b"\x7f": re.compile(b"\x7f"),
+    b"\xc2": re.compile(b"\xc2[\x80-\x9f]"),
+    b"\xe2": re.compile(b"\xe2(?:\x80[\xaa-\xae]|\x81[\xa6-\xa9])"),
+}
+_encode_compact: Final = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
 
 
 def render_json(record: ConsumerRecord, schemas: dict[str, Any] | None = None) -> bytes:
@@ -16,25 +24,41 @@ def render_json(record: ConsumerRecord, schemas: dict[str, Any] | None = None) -
 
     `schemas` describes the schemas with which the `key` and the `value` were decoded.
     """
-    content: dict[str, Any] = {
-        "topic": record.topic,
-        "partition": record.partition,
-        "offset": record.offset,
-        "timestamp": record.timestamp,
-        **_text_field("key", record.key),
-        **_text_field("value", record.value),
-    }
-    if record.headers:
-        content["headers"] = [{"name": name, **_text_field("value", value)} for name, value in record.headers]
-    if schemas:
-        content |= {f"{field}_schema": schema for field, schema in schemas.items()}
-    return _json_line(content)
+    members = (f', "{field}_schema": {json.dumps(it, ensure_ascii=False)}' for field, it in (schemas or {}).items())
+    return render_json_lines([record], "".join(members) if schemas else "")
 
 
-def _json_line(content: dict[str, Any], separators: tuple[str, str] = (", ", ": ")) -> bytes:
-    line = json.dumps(content, ensure_ascii=False, separators=separators)
-    # `json.dumps` escapes only the C0 controls. Also escape DEL, the C1 controls and the bidi controls.
-    return _EXTRA_CONTROLS.sub(lambda match: f"\\u{ord(match[0]):04x}", line).encode() + b"\n"
+def render_json_lines(records: Iterable[ConsumerRecord], last_members: str = "") -> bytes:
+    """Like `render_json`, for many records. This is several times as fast as `json.dumps` of a dict for each."""
+    lines = []
+    last_topic, last_partition, start, end = "", -1, "", last_members + "}\n"
+    for topic, partition, offset, timestamp, _, key, value, headers, _ in records:
+        if partition != last_partition or topic != last_topic or not start:
+            last_topic, last_partition = topic, partition
+            start = f'{{"topic": {_quoted(topic)}, "partition": {partition}, "offset": '
+        fields = f"{_member('key', key)}, {_member('value', value)}"
+        if headers:
+            pairs = [f'{{"name": {_quoted(name)}, {_member("value", data)}}}' for name, data in headers]
+            fields += f', "headers": [{", ".join(pairs)}]'
+        lines.append(f'{start}{offset}, "timestamp": {timestamp}, {fields}{end}')
+    return _printable("".join(lines))
+
+
+def _member(name: str, data: bytes | None) -> str:
+    if data is None:
+        return f'"{name}": null'
+    try:
+        return f'"{name}": {_quoted(data.decode())}'
+    except UnicodeDecodeError:
+        return f'"{name}_base64": "{base64.b64encode(data).decode()}"'
+
+
+def _printable(json_text: str) -> bytes:
+    data = json_text.encode()
+    for first_byte, controls in _EXTRA_CONTROLS.items():
+        if first_byte in data:
+            data = controls.sub(lambda match: b"\\u%04x" % ord(match[0].decode()), data)
+    return data
 
 
 def render_kcat_json(record: ConsumerRecord) -> bytes:
@@ -54,13 +78,4 @@ def render_kcat_json(record: ConsumerRecord) -> bytes:
             for each in (name, None if data is None else data.decode("utf-8", "replace"))
         ]
     content |= {"key": key, "payload": value, "timestamp": record.timestamp, "value": value}
-    return _json_line(content, (",", ":"))
-
-
-def _text_field(name: str, data: bytes | None) -> dict[str, str | None]:
-    if data is None:
-        return {name: None}
-    try:
-        return {name: data.decode()}
-    except UnicodeDecodeError:
-        return {f"{name}_base64": base64.b64encode(data).decode()}
+    return _printable(_encode_compact(content) + "\n")

@@ -7,7 +7,7 @@ from itertools import groupby
 from operator import itemgetter
 from typing import Final
 
-from client.admin.admin import Admin
+from client.admin.offsets import OffsetAdmin
 from client.consumer.consumer import Consumer
 from client.consumer.record_reader import ConsumerRecord
 from client.errors import ClientError, timed_out
@@ -147,7 +147,7 @@ async def bounds(
     return {partition: max(offset, beginnings[partition]) for partition, offset in starts.items()}, ends, times
 
 
-async def open_transaction_notes(admin: Admin, consumer: Consumer, ends: Offsets) -> list[str]:
+async def open_transaction_notes(admin: OffsetAdmin, consumer: Consumer, ends: Offsets) -> list[str]:
     """Say if an open transaction keeps a consumer of committed records from reading beyond `ends`."""
     try:
         found = await admin.list_offsets(dict.fromkeys(ends, LATEST))

@@ -43,7 +43,10 @@ def in_pieces(splitter, text, size):
 
 @given(st.lists(RECORDS, max_size=4), SIZES)
 def test_printed_records_are_read_back_unchanged(records, size):
-    blank, names = dict.fromkeys(ConsumerRecord._fields, 0), ("key", "value", "headers", "timestamp", "partition")
+    blank, names = (
+        dict.fromkeys(ConsumerRecord._fields, 0) | {"topic": "t"},
+        ("key", "value", "headers", "timestamp", "partition"),
+    )
     text = b"".join(render_json(ConsumerRecord(**blank | dict(zip(names, each, strict=True)))) for each in records)
     documents = in_pieces(JsonSplitter(), text.decode(), size)
     assert [exported_record(each, keeps_partition=True, encoded=())[1:] for each in documents] == records
