@@ -8,17 +8,22 @@ OLD_BUILD := $(ROOT)/$(MEASURED)-$(if $(OLD),$(shell git rev-parse --short --ver
 RUN := cd $(ROOT) && .venv/bin/python
 MEASURE := cd $(ROOT) && PYTHONPATH=. BENCH_COMMAND=$(ROOT)/$(MEASURED)/bin/blumfeld .venv/bin/python
 # Several of these measure code that they import, so all run the tuned build in .venv.
-SCRIPTS := apply brokers clients faults rest-proxy scale search suites transports worker
+SCRIPTS := apply brokers clients commands faults rest-proxy scale search suites transports worker
 
 MAKEFLAGS += --no-print-directory
 unexport PYTHONDONTWRITEBYTECODE
-.PHONY: compare counts smoke tiered profile $(SCRIPTS) help development measured
+.PHONY: compare builds counts smoke tiered profile $(SCRIPTS) help development measured
 
 ## compare with Apache Kafka, the default; QUICK=1 PICK=app,latency ROUNDS=n DURATION=s WARM_UP=s ONLY=blumfeld OLD=commit ADD=1 COMPILED=1 PAGE=1
 compare: $(if $(PAGE),development,measured $(if $(OLD),$(OLD_BUILD)/ready))
 	@$(MEASURE) bench/compare.py $(if $(QUICK),--quick) $(if $(PICK),--pick $(PICK)) $(if $(ROUNDS),--rounds $(ROUNDS)) \
 		$(if $(DURATION),--duration $(DURATION)) $(if $(WARM_UP),--warm-up $(WARM_UP)) \
 		$(if $(OLD),--beside $(OLD_BUILD)/bin/blumfeld) $(if $(ONLY),--only $(ONLY)) $(if $(ADD),--add) $(if $(PAGE),--page)
+
+## the fully compiled build, compared with the tuned one; OPTIONS=--help
+builds: development
+	@$(MAKE) -s -C $(ROOT) build/default/ready build/compiled/ready
+	@$(RUN) bench/builds.py $(OPTIONS)
 
 ## system calls for each operation, compared with nodes without logic (needs perf and root); PICK=whole COMPILED=1
 counts: measured
@@ -45,6 +50,8 @@ apply:
 brokers:
 ## the Python client, compared with three others; OPTIONS=--help
 clients:
+## `produce`, `consume` and first sends, compared with kcat and confluent-kafka; OPTIONS=--help
+commands:
 ## the pause of writes after each failure, compared with Apache Kafka; OPTIONS=--help
 faults:
 ## writes through the REST proxy; OPTIONS=seconds

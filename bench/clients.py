@@ -10,6 +10,7 @@ each result after 1,000 records (results), or send records without a key (keyles
 Consumers read the key, value and headers of records that librdkafka has written, without a group: many in each call
 (consume), or one (iterate).
 Each figure is the median of the runs, in records per second of the client's CPU time, with all its threads.
+The ratios to confluent-kafka follow, with their range.
 """
 
 import argparse
@@ -30,6 +31,7 @@ import confluent_kafka
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 from local import local_cluster
+from turns import in_turn
 
 PORT = 22410
 LINGER_MS = 5
@@ -285,12 +287,13 @@ def compare(bootstrap: str, given: argparse.Namespace) -> None:
         with fresh_topic(bootstrap, given.partitions) as topic:
             if action in READING:
                 measure(bootstrap, topic, "produce", REFERENCE)
-            for _ in range(given.runs):
-                for client, results in seconds.items():
+            for number in range(given.runs):
+                for client, results in in_turn(seconds.items(), number):
                     results.append(measure(bootstrap, topic, action, client))
         for client, results in seconds.items():
-            ratio = median(seconds[REFERENCE]) / median(results)
-            print(f"  {action} {client:<16} {given.count / median(results):>12,.0f} {ratio:>6.2f}", flush=True)
+            ratios = [reference / own for reference, own in zip(seconds[REFERENCE], results, strict=True)]
+            spread = f"{median(ratios):>6.2f} ({min(ratios):.2f} to {max(ratios):.2f})"
+            print(f"  {action} {client:<16} {given.count / median(results):>12,.0f} {spread}", flush=True)
 
 
 def main() -> None:

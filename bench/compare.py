@@ -40,6 +40,7 @@ from clusters import OPENERS, BlumfeldServers, Kafka, Opener
 from disturbance import STOLEN, STOLEN_MAX, least_disturbed
 from local import BLUMFELD
 from results import COMPILING, EARLIER, IN_MEMORY, Figures, Results
+from turns import in_turn
 from workloads import ORDINARY, START, WITH_TLS, Application, Workload
 
 OURS, THEIRS = OPENERS
@@ -48,7 +49,8 @@ RESULTS = FOLDER / "results.json"
 
 #: The duration of a normal run and of a quick run.
 FULL_S, QUICK_S = 2.5, 1.5
-ROUNDS = 5
+#: A multiple of two and of three clusters, so that each has each place in the order equally often.
+ROUNDS = 6
 #: The default duration of a sustained workload.
 SUSTAINED_S = 60
 #: The duration of a run that warms up Apache Kafka. It is longer than a normal one, to spend less time between runs.
@@ -110,8 +112,9 @@ class Session:
     ) -> dict[str, list[Figures]]:
         runs: dict[str, list[Figures]] = {name: [] for name in self._options.clusters}
         openers = {**OPENERS, EARLIER: partial(clusters.blumfeld, [self._options.beside])}
-        for name in self._options.clusters * rounds:
-            runs[name].append(_run_and_report(_title(workload, name), partial(run, openers[name])))
+        for number in range(rounds):
+            for name in in_turn(self._options.clusters, number):
+                runs[name].append(_run_and_report(_title(workload, name), partial(run, openers[name])))
         return runs
 
     def _rounds(self, workload: Workload, openers: dict[str, Opener], limit_s: int) -> dict[str, list[Figures]]:

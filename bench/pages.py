@@ -1,7 +1,6 @@
 """Renders the published figures into docs/performance.md, its chart, and README.md."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 from pathlib import Path
 from statistics import median
 
@@ -19,12 +18,16 @@ def update(results: Results, table: Table, root: Path) -> list[Path]:
     if missing := {each.workload for each in table.rows if not _is_whole(each, measured)}:
         raise ValueError(f"results are missing; repeat make -C bench with ADD=1 PICK={','.join(sorted(missing))}")
     rows = {each: measured[each.workload, each.figure] for each in table.rows}
-    summary = {each: replace(row, earlier=()) for each, row in rows.items() if each.in_readme or row.is_worse}
+    summary = {each: row for each, row in rows.items() if each.in_readme or row.is_worse}
     bars = {each.label: row for each, row in rows.items() if row.is_warmed_up}
     manual, readme = root / "docs" / "performance.md", root / "README.md"
-    texts = {manual: _filled(manual, table, f"{results.releases}; {results.setup}.\n\n{_table(results, rows)}")}
+    texts = {
+        manual: _filled(
+            manual, table, f"{results.releases}; {results.setup}.\n\n{_table(results, rows, all_ranges=True)}"
+        )
+    }
     if any(each.in_readme for each in rows):
-        texts[readme] = _filled(readme, table, f"{results.releases}:\n\n{_table(results, summary)}")
+        texts[readme] = _filled(readme, table, f"{results.releases}:\n\n{_table(results, summary, all_ranges=False)}")
     if table.chart is not None:
         texts[manual.with_name(table.chart)] = plots.bars(bars)
     for page, text in texts.items():
@@ -46,21 +49,26 @@ def _filled(page: Path, table: Table, content: str) -> str:
     return f"{before}{begin}\n{content}\n{END}{behind}"
 
 
-def _table(results: Results, rows: Mapping[Published, Row]) -> str:
+def _table(results: Results, rows: Mapping[Published, Row], *, all_ranges: bool) -> str:
     """Leave out the columns that have no figure."""
-    lines = [("", *results.clusters, f"{results.clusters[0]} is", results.earlier_release, IN_MEMORY.capitalize())]
+    lines = [("", *results.clusters, f"{results.clusters[0]} is", IN_MEMORY.capitalize())]
     for each, row in rows.items():
-        ours, theirs, *others = (_cell(each, values) for values in (row.ours, row.theirs, row.earlier, row.in_memory))
+        has_range = all_ranges or each.has_range
+        ours, theirs, in_memory = (
+            _cell(values, each.unit, has_range) for values in (row.ours, row.theirs, row.in_memory)
+        )
         if row.is_warmed_up and not results.is_warm(row.workload):
             theirs += " (still compiling)"
         verdict = f"**{row.verdict}**" if row.is_worse else row.verdict if each.has_ratio else ""
-        lines.append((each.label, ours, theirs, verdict, *others))
+        if verdict and not row.is_about_equal and row.ranges_overlap:
+            verdict += ", but the ranges overlap"
+        lines.append((each.label, ours, theirs, verdict, in_memory))
     columns = [(head, "---", *cells) for head, *cells in zip(*lines, strict=True) if any(cells)]
     return "\n".join(f"| {' | '.join(line)} |" for line in zip(*columns, strict=True))
 
 
-def _cell(published: Published, values: Sequence[float]) -> str:
+def _cell(values: Sequence[float], unit: str, has_range: bool) -> str:
     if not values:
         return ""
-    cell = f"{rounded(median(values))} {published.unit}"
-    return f"{cell} ({rounded(min(values))} to {rounded(max(values))})" if published.has_range else cell
+    cell = f"{rounded(median(values))} {unit}"
+    return f"{cell} ({rounded(min(values))} to {rounded(max(values))})" if has_range and len(values) > 1 else cell

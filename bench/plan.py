@@ -7,7 +7,7 @@ import sustained
 import whole
 from workloads import LATENCIES, ORDINARY, OTHERS, SHARE_GROUPS, START, WITH_TLS, Workload
 
-#: The fewest rounds from which a range is published.
+#: The fewest rounds of a row with `has_range`.
 RANGE_ROUNDS = 9
 
 
@@ -21,7 +21,7 @@ class Published(NamedTuple):
     in_readme: bool = False
     #: False if a ratio would only measure a timeout.
     has_ratio: bool = True
-    #: True if the rounds differ so much that the median alone would mislead.
+    #: True if the rounds differ so much that the README shows their range too, and that it needs more of them.
     has_range: bool = False
 
 

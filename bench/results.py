@@ -137,6 +137,10 @@ class Row:
         return 1 / NOISE < self.advantage < NOISE
 
     @property
+    def ranges_overlap(self) -> bool:
+        return max(min(self.ours), min(self.theirs)) <= min(max(self.ours), max(self.theirs))
+
+    @property
     def is_worse(self) -> bool:
         return self.advantage < 1 and not self.is_about_equal
 

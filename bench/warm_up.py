@@ -5,6 +5,7 @@ from collections.abc import Callable, Sequence
 from statistics import median
 
 from results import COMPILING, COMPILING_MAX, COST, WARM_UP_S, Figures
+from turns import in_turn
 
 LIMIT_S = 600
 #: A run that needs less than this share of the least processor time so far shows that the compiler still gains.
@@ -21,8 +22,8 @@ def warm_rounds(
 ) -> dict[str, list[Figures]]:
     """Repeat `warm_up` until each cluster is warm, and then `measure` until all were so in the last `rounds` rounds.
 
-    A round has one run of each cluster, so that a change in the speed of the machine affects all of them. Rounds that
-    start after `limit_s` count in any case. The choice does not depend on the measured results.
+    A round has one run of each cluster, so that a change in the speed of the machine affects all of them. The order
+    rotates. Rounds that start after `limit_s` count in any case. The measured results do not affect the choice.
     """
     started_s = now_s()
     for name in clusters:
@@ -30,13 +31,15 @@ def warm_rounds(
         while not _is_warm(earlier) and now_s() - started_s < limit_s:
             earlier.append(warm_up(name))
     last: list[dict[str, Figures]] = []
+    number = 0
     while True:
-        elapsed_s = now_s() - started_s
-        last = [*last, {name: {WARM_UP_S: elapsed_s, **measure(name)} for name in clusters}][-rounds:]
+        elapsed_s, order = now_s() - started_s, in_turn(clusters, number)
+        last = [*last, {name: {WARM_UP_S: elapsed_s, **measure(name)} for name in order}][-rounds:]
         runs = {name: [each[name] for each in last] for name in clusters}
         is_warm = all(median(run[COMPILING] for run in each) < COMPILING_MAX for each in runs.values())
         if len(last) == rounds and (is_warm or last[0][clusters[0]][WARM_UP_S] >= limit_s):
             return runs
+        number += 1
 
 
 def _is_warm(runs: Sequence[Figures]) -> bool:

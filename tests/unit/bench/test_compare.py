@@ -60,7 +60,7 @@ def test_new_clusters_of_an_earlier_release_take_turns_for_at_least_nine_rounds(
     monkeypatch.setattr(compare, "START", SimpleNamespace(name="start", run=lambda start: start() or {}))
     options = compare.parse(["--pick=start", "--rounds=3", "--only=blumfeld", "--beside=old"])
     compare.Session(options, compare.first_results(options)).run()
-    assert commands == ["new", "old"] * 9
+    assert commands == ["new", "old", "old", "new"] * 4 + ["new", "old"]
     with pytest.raises(SystemExit, match=r"beside Blumfeld 0\.1"):
         compare.first_results(compare.parse(["--add"]))
 

@@ -91,13 +91,12 @@ def test_the_manual_gets_all_rows_and_the_readme_also_those_that_are_worse_than_
         BEGIN,
         "Ours 1 and Theirs 2; here.",
         "",
-        "|  | Ours | Theirs | Ours is | Ours 0 | In-memory broker |",
-        "| --- | --- | --- | --- | --- | --- |",
-        "| writing | 400 MB/s | 80 MB/s | 5 times better |  |  |",
-        "| reading | 2,000,000 records/s | 2,200,000 records/s (still compiling) "
-        "| about equal |  | 3,000,000 records/s |",
-        "| size | 66 MB | 44 MB | **1.5 times worse** | 65 MB |  |",
-        "| pause | 0.14 s (0.12 to 0.95) | 9 s (9 to 9) |  |  |  |",
+        "|  | Ours | Theirs | Ours is | In-memory broker |",
+        "| --- | --- | --- | --- | --- |",
+        "| writing | 400 MB/s (300 to 500) | 80 MB/s (60 to 100) | 5 times better |  |",
+        "| reading | 2,000,000 records/s | 2,200,000 records/s (still compiling) | about equal | 3,000,000 records/s |",
+        "| size | 66 MB | 44 MB | **1.5 times worse** |  |",
+        "| pause | 0.14 s (0.12 to 0.95) | 9 s (9 to 9) |  |  |",
         pages.END,
         "behind",
     ]
@@ -108,6 +107,16 @@ def test_the_manual_gets_all_rows_and_the_readme_also_those_that_are_worse_than_
         "| pause | 0.14 s (0.12 to 0.95) | 9 s (9 to 9) |  |",
     ]
     assert re.findall(">([^<]*(?:better|equal|worse))<", chart) == ["5 times better", "about equal", "1.5 times worse"]
+
+
+def test_a_verdict_says_if_the_ranges_overlap(root):
+    found = measured()
+    ours, theirs = ([{"mb_s": each, **WARM} for each in values] for values in ((90, 200, 210), (80, 100, 110)))
+    found.put("write-1k", "", {"Ours": ours, "Theirs": theirs}, [])
+    (manual,) = pages.update(found, Table("main", (Published("write-1k", "mb_s", "writing", "MB/s"),)), root)
+    assert (
+        "| 200 MB/s (90 to 210) | 100 MB/s (80 to 110) | 2 times better, but the ranges overlap |" in manual.read_text()
+    )
 
 
 def test_a_range_is_not_published_from_a_few_rounds(root):

@@ -41,16 +41,16 @@ def test_a_cluster_with_a_compiler_warms_up_until_its_processor_time_stops_falli
     assert len(made) == count
 
 
-def test_the_clusters_take_turns_and_the_same_rounds_count_for_both():
+def test_the_clusters_take_turns_in_a_rotating_order_and_the_same_rounds_count_for_both():
     made = []
 
     def run(name):
         made.append(name)
-        return {COMPILING: 0.09 if len(made) in (1, 4, 6) else 0, "number": len(made)}
+        return {COMPILING: 0.09 if len(made) in (1, 4, 7) else 0, "number": len(made)}
 
     rounds = warm_rounds("ab", run, lambda name: run(name.upper()), 3, 600, lambda: 0)
-    assert "".join(made) == "aab" + "AB" * 4
+    assert "".join(made) == "aab" + "ABBA" * 2
     assert {name: [run["number"] for run in runs] for name, runs in rounds.items()} == {
-        "a": [6, 8, 10],
-        "b": [7, 9, 11],
+        "a": [7, 8, 11],
+        "b": [6, 9, 10],
     }
