@@ -18,32 +18,27 @@ extra_css: [docs/site.css]
 markdown_extensions: [pymdownx.highlight, pymdownx.superfences, toc: { permalink: true }]
 hooks: [docs/site_files.py]
 not_in_nav: |
-  /docs/README.md
   /bench/README.md
   /proto/README.md
   /tests/README.md
+  /tests/sim/README.md
   /docs/adr/*
 validation: { omitted_files: warn, unrecognized_links: warn, anchors: warn }
 nav:
   - Home: README.md
-  - Installation: docs/installation.md
-  - Testing:
-      - docs/testing.md
-      - docs/ci.md
-      - docs/request-faults.md
-      - docs/lost-records.md
-  - Learning:
+  - Starting:
       - docs/tutorial.md
-      - docs/concepts.md
-      - docs/clients.md
       - docs/alternatives.md
       - examples/README.md
+  - Testing:
+      - docs/testing.md
+      - docs/faults.md
   - Using:
       - docs/client.md
+      - docs/worker.md
       - docs/queues.md
       - docs/apply.md
       - docs/schemas.md
-      - docs/schema-records.md
       - docs/rest-proxy.md
       - docs/records.md
       - docs/console.md
@@ -51,37 +46,27 @@ nav:
       - docs/configuration.md
       - docs/deployment.md
       - docs/kubernetes.md
-      - docs/servers.md
-      - docs/guarantees.md
       - docs/security.md
       - docs/monitoring.md
       - docs/operations.md
       - docs/backup.md
       - docs/tiered-storage.md
-      - docs/disaster-recovery.md
       - docs/migrating.md
       - docs/upgrading.md
-      - docs/performance.md
-      - docs/limits.md
-  - Troubleshooting:
+  - Reliability:
+      - docs/guarantees.md
       - docs/troubleshooting.md
-      - docs/known-faults.md
-      - docs/no-leader.md
-      - docs/disk-problems.md
-      - docs/corrupt-logs.md
-      - docs/lost-disks.md
-      - docs/deleted-records.md
+      - docs/recovery.md
+      - docs/performance.md
   - Reference:
       - docs/cli.md
       - docs/settings.md
       - docs/client-reference.md
-      - docs/protobuf-indexes.md
       - docs/protocol.md
       - docs/glossary.md
   - Developing:
       - CONTRIBUTING.md
       - ARCHITECTURE.md
       - docs/internals.md
-      - docs/invariants.md
       - docs/verification.md
       - CHANGELOG.md

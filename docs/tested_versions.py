@@ -1,4 +1,4 @@
-"""Copies the versions that the tests pin into the tables of clients.md."""
+"""Copies the versions that the tests pin into the tables of protocol.md."""
 
 import re
 from pathlib import Path
@@ -38,7 +38,7 @@ def with_versions(page: str) -> str:
     for name, pins in _PINS.items():
         versions = ", ".join(_pinned(*pin) for pin in pins)
         page, count = re.subn(rf"(?m)^(\| {re.escape(name)} \|)[^|]*", rf"\1 {versions} ", page)
-        assert count == 1, f"clients.md needs one row for {name}"
+        assert count == 1, f"protocol.md needs one row for {name}"
     return page
 
 

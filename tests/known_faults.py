@@ -1,4 +1,4 @@
-"""The mark of a test that states the right behaviour for a row of docs/known-faults.md."""
+"""The mark of a test that states the right behaviour for a known issue in docs/guarantees.md."""
 
 import pytest
 
@@ -8,5 +8,5 @@ KNOWN_FAULT = "a known fault"
 known_fault = pytest.mark.xfail(
     strict=True,
     raises=pytest.RaisesExc(AssertionError, match=f"^{KNOWN_FAULT}"),
-    reason="a row of docs/known-faults.md; once it is mended, remove the row and this mark",
+    reason="a known issue in docs/guarantees.md; once it is fixed, remove the row and this mark",
 )

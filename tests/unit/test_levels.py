@@ -9,6 +9,7 @@ import pytest
 
 from tests import run_jobs
 from tests.declared_levels import declared_level
+from tests.e2e.manual.pages import part
 from tests.levels import ALL, BACKGROUND, JOBS, PRE_MERGE, QUICK, Job, job_of, level_of
 from tests.run_jobs import ROOT
 
@@ -41,7 +42,7 @@ def test_the_jobs_name_paths_that_exist():
 
 
 def test_pre_merge_ci_has_every_test_that_the_guarantees_cite():
-    cited = set(re.findall(r"`(test_\w+)`", (ROOT / "docs/guarantees.md").read_text()))
+    cited = set(re.findall(r"`(test_\w+)`", part("guarantees.md", end="Known issues")))
     before_a_merge = {
         function
         for name, path in FILES.items()

@@ -8,6 +8,7 @@ import pytest
 from cli.nodes.config_check import check_settings
 from node.runtime.settings import read_settings
 from testkit.local.certificate_authority import make_certificates
+from tests.e2e.manual.pages import section
 
 DOCS = Path(__file__).parents[2] / "docs"
 EXAMPLES = [
@@ -36,7 +37,7 @@ def test_an_example_is_valid(example, tmp_path):
 
 
 def test_each_limit_of_the_guarantees_names_its_cause():
-    page = (DOCS / "guarantees.md").read_text()
-    rows = [line.strip("|").split(" | ") for line in page.partition("## What is not guaranteed")[2].splitlines()[6:]]
+    lines = section("guarantees.md", "What is not guaranteed").splitlines()[5:]
+    rows = [line.strip("|").split(" | ") for line in lines]
     assert rows
     assert [row for row in rows if len(row) != 3 or not row[2].strip()] == []

@@ -10,10 +10,6 @@ from tests.e2e.manual.shown_output import assert_shown
 from tools.default_cluster import default_directory
 
 
-def test_the_installation_page_shows_the_real_output(tmp_path):
-    assert_shown((ROOT / "docs/installation.md").read_text(), run_page("docs/installation.md", tmp_path, 0))
-
-
 def test_the_examples_of_the_readme_and_the_client_page_run_in_order(tmp_path):
     port = free_ports(3)
     try:

@@ -1,4 +1,4 @@
-"""Every example in docs/testing.md, docs/ci.md and docs/concepts.md runs as written."""
+"""Every example in docs/testing.md and docs/ci.md runs as written."""
 
 import re
 import sys
@@ -58,15 +58,6 @@ def test_the_commands_run(tmp_path):
     assert re.search(r"\nBOOTSTRAP_SERVERS=127\.0\.0\.1:\d+\n", output)
 
 
-@pytest.mark.parametrize(("page", "text"), [("ci.md", "run your tests against 127"), ("concepts.md", "\nhello\n")])
-def test_the_commands_of_the_short_pages_run(tmp_path, page, text):
-    commands = "".join(examples("sh", (ROOT / "docs" / page).read_text())).replace("29092", str(free_ports(3)))
-    try:
-        assert text in run(tmp_path, "sh", "-ec", commands)
-    finally:
-        run(tmp_path, "sh", "-c", "blumfeld down --dir lab || true")
-
-
 def test_two_projects_get_a_cluster_each(tmp_path):
     [commands] = examples("sh", (ROOT / "docs" / "ci.md").read_text())
     first, second = free_ports(3), free_ports(3)
@@ -81,6 +72,7 @@ def test_two_projects_get_a_cluster_each(tmp_path):
         assert "blumfeld up --detach --dir DIR" in run_in("second", f"! blumfeld up --detach --port {second}")
         output = run_in("second", commands.replace("29092", str(second)))
         assert "give every command: --dir lab" in output
+        assert "run your tests against 127" in output
         assert "of-the-first" not in output
         assert not (tmp_path / "second" / "lab").exists()
         assert "of-the-first" in run_in("first", "blumfeld topic list")

@@ -1,4 +1,4 @@
-"""The commands of docs/tiered-storage.md and docs/disaster-recovery.md run as they stand there, but for their ports."""
+"""The commands of docs/tiered-storage.md run as they stand there, but for their ports."""
 
 import asyncio
 import json
@@ -43,9 +43,9 @@ async def has_schema_and_offsets(store):
     return (bool(contents.schemas) and offsets == [998]) or None
 
 
-def test_the_pages_go_from_nothing_to_a_restore(tmp_path):
+def test_the_page_goes_from_nothing_to_a_restore(tmp_path):
     write, read = commands_of("tiered-storage.md", "A first tiered topic")
-    (restore,) = commands_of("disaster-recovery.md", "A first restore")
+    (restore,) = commands_of("tiered-storage.md", "Disaster recovery")
 
     def run_block(commands):
         output = run(tmp_path, "sh", "-ec", commands.replace("--detach", f"--detach --port {free_ports(3)}"))

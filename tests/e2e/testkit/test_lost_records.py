@@ -1,4 +1,4 @@
-"""`blumfeld run --chaos` exposes wrong programs and passes right ones, such as those of docs/lost-records.md."""
+"""`blumfeld run --chaos` exposes wrong programs and passes right ones, such as those of docs/faults.md."""
 
 import re
 import shlex
@@ -8,12 +8,13 @@ from pathlib import Path
 import pytest
 
 from testkit.verdict.scenarios import SCENARIOS
+from tests.e2e.manual.pages import section
 from tests.e2e.shell import run
 
 pytestmark = pytest.mark.release
 
 
-PAGE = (Path(__file__).parents[3] / "docs" / "lost-records.md").read_text()
+PAGE = section("faults.md", "Does my application lose records?")
 PROGRAM = shlex.quote(str(Path(__file__).with_name("habits.py")))
 
 

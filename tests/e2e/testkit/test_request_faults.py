@@ -1,8 +1,7 @@
-"""The fault proxy does to real clients what docs/request-faults.md says."""
+"""The fault proxy does to real clients what docs/faults.md says."""
 
 import re
 import sys
-from pathlib import Path
 
 import pytest
 from confluent_kafka.admin import AdminClient
@@ -10,12 +9,13 @@ from confluent_kafka.admin import AdminClient
 from blumfeld import KafkaError
 from blumfeld.sync import Consumer, Producer
 from blumfeld.testing import ClusterError, local_cluster
+from tests.e2e.manual.pages import section
 from tests.e2e.shell import run
 
 pytestmark = pytest.mark.release
 
 
-PAGE = (Path(__file__).parents[3] / "docs" / "request-faults.md").read_text()
+PAGE = section("faults.md", "Faults in your own tests")
 
 
 def test_the_page_runs(tmp_path):
