@@ -60,11 +60,11 @@ def soak(directory, minutes, kill_every_s, settings):
 def run_rounds(cluster, rounds, figures, duration_s, kill_every_s):
     samples, censuses, victims = [], [], cycle(KILLED_NODES)
     end_s, kill_s = time.monotonic() + duration_s, time.monotonic() + kill_every_s
-    while (started_s := time.monotonic()) < end_s:
+    while (started_s := time.monotonic()) < end_s or len(censuses) < CENSUSES:
         rounds.run(len(samples) + 1)
         time.sleep(max(0, started_s + PERIOD_S - time.monotonic()))
         samples.append(figures.take())
-        while len(censuses) < min(CENSUSES, 2 * CENSUSES * (time.monotonic() - end_s) / duration_s + CENSUSES):
+        if time.monotonic() >= end_s - duration_s / 2 * (1 - len(censuses) / CENSUSES):
             censuses.append(figures.count_containers())
         if kill_s <= time.monotonic() < end_s:
             node_id, kill_s = next(victims), time.monotonic() + kill_every_s
