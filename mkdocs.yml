@@ -35,7 +35,6 @@ nav:
       - docs/faults.md
   - Using:
       - docs/client.md
-      - docs/worker.md
       - docs/queues.md
       - docs/apply.md
       - docs/schemas.md
@@ -58,6 +57,7 @@ nav:
       - docs/troubleshooting.md
       - docs/recovery.md
       - docs/performance.md
+      - docs/limits.md
   - Reference:
       - docs/cli.md
       - docs/settings.md

@@ -1,4 +1,4 @@
-"""The commands of docs/servers.md run in three network namespaces, unchanged except for their directories."""
+"""The manual's commands for servers run in three network namespaces, unchanged except for their directories."""
 
 import os
 import re
@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.harness import wait_for
+from tests.e2e.manual.pages import section
 
 pytestmark = pytest.mark.release
 
@@ -55,7 +56,7 @@ def test_three_empty_machines_become_a_secured_cluster_with_a_registry_whose_cer
     namespaces, tmp_path
 ):
     common, own, use, registry_user, registry_listener, use_registry, issue, install = re.findall(
-        r"```sh\n(.*?)```", (ROOT / "docs" / "servers.md").read_text(), re.DOTALL
+        r"```sh\n(.*?)```", section("configuration.md", "Servers"), re.DOTALL
     )
 
     def on(host, script):

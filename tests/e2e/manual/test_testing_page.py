@@ -1,4 +1,4 @@
-"""Every example in docs/testing.md and docs/ci.md runs as written."""
+"""Every example in docs/testing.md runs as written."""
 
 import re
 import sys
@@ -9,6 +9,7 @@ import pytest
 from cluster.config.keys import BROKER_KEYS
 from testkit.local.free_ports import free_ports
 from testkit.temporary.defaults import TEST_SETTINGS
+from tests.e2e.manual.pages import section
 from tests.e2e.manual.shown_output import assert_shown
 from tests.e2e.shell import run
 
@@ -52,14 +53,14 @@ def test_the_programs_run(tmp_path, example):
 
 
 def test_the_commands_run(tmp_path):
-    [commands] = examples("sh")
+    [commands] = examples("sh", section("testing.md", "Any other language"))
     output = run(tmp_path, "sh", "-ec", commands)
     assert re.search(r"the tests connect to 127\.0\.0\.1:\d+,127", output)
     assert re.search(r"\nBOOTSTRAP_SERVERS=127\.0\.0\.1:\d+\n", output)
 
 
 def test_two_projects_get_a_cluster_each(tmp_path):
-    [commands] = examples("sh", (ROOT / "docs" / "ci.md").read_text())
+    [commands] = examples("sh", section("testing.md", "A long-running local cluster"))
     first, second = free_ports(3), free_ports(3)
     for name in ("first", "second"):
         (tmp_path / name).mkdir()

@@ -27,6 +27,7 @@ from cli.main import main
 from client.schemas.format import parse
 from client.schemas.records.as_json import JsonDecoder
 from tests.e2e.harness import free_ports
+from tests.e2e.manual.pages import section
 from tests.unit.node.registry.protobuf_files import JAVA_NORMALIZING, WRITERS, Box
 
 pytestmark = pytest.mark.release
@@ -323,7 +324,7 @@ def test_refusals_name_the_missing_option(run):
 
 
 def test_the_examples_of_the_manual_print_what_their_comments_say(tmp_path):
-    page = (Path(__file__).parents[3] / "docs" / "schema-records.md").read_text()
+    page = section("schemas.md", "Records with schemas")
     shell, program = re.findall(r"```\w+\n(.*?)```", page, re.DOTALL)
     (tmp_path / "example.py").write_text(program)
     command = [sys.executable, "-m", "blumfeld", "run", "-n", "1", "--", "sh", "-ec", shell + "python example.py"]
