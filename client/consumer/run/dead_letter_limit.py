@@ -9,6 +9,7 @@ A success clears only one suspect, because a dependency may come back for a mome
 """
 
 from heapq import heappop, heappush
+from itertools import islice
 
 from client.consumer.run.jobs import Job
 from client.consumer.run.totals import RunTotals
@@ -44,12 +45,18 @@ class DeadLetterLimit:
         totals = self._totals
         if job not in self._suspects and totals.dead_letters_in_a_row + len(self._suspects) <= self._letters_max:
             return True
-        if totals.dead_letters_in_a_row >= self._letters_max:
+        if not self._is_among_oldest(job, self._letters_max - totals.dead_letters_in_a_row):
             self.is_holding = True
             return False
         totals.dead_letters_in_a_row += 1
         self._counted_turn = max(self._counted_turn, self._suspects.pop(job, -1))
         return True
+
+    def _is_among_oldest(self, job: Job, count: int) -> bool:
+        """Commits can pass only the oldest records. A restart would handle others too, and their replay repeat them."""
+        turn = self._suspects.get(job, -1)
+        older = (each for each in self._suspects.values() if each < turn)
+        return count > 0 and next(islice(older, count - 1, None), None) is None
 
     def on_success(self, job: Job) -> bool:
         """Return whether this success ends the holding of records."""

@@ -53,7 +53,7 @@ _STOP_CHECK_MS: Final = 100
 _STOP_NOTICE_MS: Final = 5000
 _EFFECTS: Final = {
     AfterFailure.RETRY: "will be retried",
-    AfterFailure.HOLD: "will be retried until a record succeeds, because too many in a row became dead letters",
+    AfterFailure.HOLD: "will be retried until a record succeeds, because too many in a row have failed",
     AfterFailure.SPLIT: "will be split",
     AfterFailure.DROP: "will be read again",
 }

@@ -239,6 +239,20 @@ def test_restarts_during_an_outage_make_no_further_dead_letters_and_a_success_cl
     in_shop(scenario)
 
 
+def test_the_oldest_records_are_given_up_so_that_a_restart_does_not_handle_them_as_well(in_shop):
+    async def scenario(shop):
+        shop.outage = OSError
+        shop.write(100)
+        async with shop.working():
+            await asyncio.sleep(8)
+        shop.outage = None
+        async with shop.working():
+            await asyncio.sleep(3)
+        assert (len(shop.dead), sorted(shop.dead + shop.handled)) == (10, [*range(100)])
+
+    in_shop(scenario)
+
+
 def test_the_count_is_committed_at_once_for_a_process_that_is_killed(in_shop):
     async def scenario(shop):
         shop.outage = OSError
