@@ -8,6 +8,9 @@ nothing expires earlier than on Apache Kafka with the same clocks, or with the t
 2. No wall time is stored unless Kafka stores it too. So a clock that is set back, or put right, leaves nothing behind.
 3. How long a replica has had a record is measured in running time, which no clock can change (see `log/arrivals.py`).
    That duration narrows the bounds, replaces a timestamp that is missing, and limits one that is too far ahead.
+
+The clock of a node that is down advances by the monotonic time. While fewer than two other machines respond, a broker
+also reads the controllers' clocks.
 """
 
 from collections.abc import Callable, Sequence

@@ -3,6 +3,10 @@
 The state machine cannot ask a broker, so it leaves a partition with several candidates leaderless. The active
 controller proposes its election once all of them have reported, if a client requests it, the topic allows it, or no
 absent replica can have more records. `controller/elections.py` checks the reports and chooses.
+
+A report counts only for the leader epoch and the broker epoch in which it was made. A replica that was added after all
+records had been deleted has no leader epoch. It wins over the logs that end below its start, so that deleted records do
+not come back.
 """
 
 import logging

@@ -8,6 +8,11 @@ full disk. So an active segment is rolled before it outgrows the free space (`ro
 does not fit is split (`splitting.py`). While the disk is short of space, the log with the most dirty bytes is compacted
 first, whatever its dirty ratio, and expired tombstones go even if nothing is dirty. On a full disk, the records behind
 an open transaction are compacted too.
+
+A pass works in steps of less than a millisecond, and gets at most a third of the event loop's time. Keys that do not
+fit into the offset map wait for the next pass. The sealed segments are synced first, so that power loss leaves each key
+its old or its new value. The batch that ends at the last stable offset stays even if it is empty, because a
+`read_committed` consumer reaches that offset only through it.
 """
 
 import asyncio

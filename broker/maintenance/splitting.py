@@ -1,6 +1,7 @@
 """Splits a sealed segment, so that its garbage can be freed in less space than a copy of the segment would take.
 
-The end of the segment is copied to a new segment, and then cut off its file. No record changes.
+The end of the segment is copied to a new segment, and then cut off its file. No record changes. The cut is aligned,
+and a crash can prevent it, so the file of a sealed segment may be longer than its entry in the catalog.
 """
 
 from collections.abc import Iterator

@@ -2,6 +2,11 @@
 
 The manifest lists the newest segments. Older ones are in pages, and older pages in pages of a higher level. A page is
 never changed, so it may still list entries below the log start offset, which every function here leaves out.
+
+A manifest lists fewer than 48 segments itself. A commit folds the oldest 32 into a page, and 32 pages into a page of
+the next level, so ten years of hourly segments make three levels. The entry of a page has its checksum, offsets, size
+and timestamps, so a read, a lookup by time and retention load only one path. A segment that is uploaded again gets new
+pages along its path.
 """
 
 from collections.abc import Callable, Iterator, Sequence

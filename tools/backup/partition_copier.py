@@ -1,4 +1,8 @@
-"""Brings the copy of one partition up to the end offset of a cut."""
+"""Brings the copy of one partition up to the end offset of a cut.
+
+The copier fetches with the leader epoch of its last batch, so the leader reports a truncation. A gap among the new
+offsets means that compaction may have replaced a record by one after the cut, so the run takes another cut.
+"""
 
 import asyncio
 from dataclasses import replace

@@ -4,6 +4,9 @@ A member joins with epoch 0, and repeats its member epoch in every heartbeat. A 
 raises the group epoch. The coordinator then computes a target assignment, and each member gets that epoch once it has
 reached its target. What is assigned, and how it is stored, differs by the type of the group, which is called `kind`
 here. Source: KIP-848, which KIP-932 and KIP-1071 follow; KIP-1263 (assignment interval).
+
+A member that has not yet received its new epoch may still commit for partitions that it owns, so the group stores the
+epoch in which each partition was assigned (KIP-1251).
 """
 
 from collections.abc import Callable, Collection, Mapping
