@@ -1,4 +1,16 @@
-"""The states in which Blumfeld differs from Apache Kafka, and what becomes of each call of callers.py in them."""
+"""The states in which Blumfeld differs from Apache Kafka, and what becomes of each call of callers.py in them.
+
+The rows of "Differences from Apache Kafka" in docs/protocol.md that act in each state:
+
+- TxnOffsetCommit takes 4.5 s: AddOffsetsToTxn.
+- the controller is down: none, while the brokers hear each other.
+- a broker survives alone: a leader without controllers and followers; Stable offsets.
+- a broker is cut off: those two; a broker without the controllers; Fetch from a follower.
+- one broker or all nodes stall for 4 s: Failure detection; `acks=1` after a pause; ISR; Preferred leaders.
+- a broker is killed: Failure detection; Metadata during a failover; Produce at a new leader; Preferred leaders.
+- a broker is stopped, or starts slowly: Controlled shutdown; Metadata during a failover; Produce after a restart;
+  Preferred leaders.
+"""
 
 import itertools
 import signal
