@@ -263,19 +263,21 @@ async def _(site, counted):
                 consumer.resume(partition)
 
 
-@_entry("Consumer.run, stop")
-async def _(site, counted):
-    unread = set(site.partitions)
+for _method in ("run", "run_batches"):
 
-    async def handle(record):
-        unread.discard((record.topic, record.partition))
-        if not unread:
-            consumer.stop()
+    @_entry(f"Consumer.{_method}, stop")
+    async def _(site, counted, method=_method):
+        unread = set(site.partitions)
 
-    with counted:
-        async with _consumer(site) as consumer:
-            consumer.subscribe(["wide", *site.topics])
-            await consumer.run(handle)
+        async def handle(given):
+            unread.difference_update(record[:2] for record in ([given] if method == "run" else given))
+            if not unread:
+                consumer.stop()
+
+        with counted:
+            async with _consumer(site) as consumer:
+                consumer.subscribe(["wide", *site.topics])
+                await getattr(consumer, method)(handle)
 
 
 @_entry("ShareConsumer.subscribe, poll, next_record, commit, stop, close")
