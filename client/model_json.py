@@ -53,7 +53,7 @@ def find_misreading(model: Any, value: Any, read_back: Callable[[], Any]) -> str
 
 def _difference(sent: Any, read: Any, *, is_root: bool = False) -> tuple[object, ...] | None:
     """Return the path of the first part that differs, or None."""
-    if _comparable(sent) == _comparable(read) or (sent != sent and read != read):
+    if comparable(sent) == comparable(read) or (sent != sent and read != read):
         return None
     parts: list[tuple[object, Any, Any]]
     if hasattr(type(read), "model_fields") and isinstance(sent, type(read)):
@@ -78,11 +78,11 @@ def _difference(sent: Any, read: Any, *, is_root: bool = False) -> tuple[object,
     return None
 
 
-def _comparable(value: Any) -> Any:
+def comparable(value: Any) -> Any:
     """Fix a time's offset. In an hour that its zone repeats or skips, a time equals none of another zone (PEP 495)."""
     if isinstance(value, datetime) and (offset := value.utcoffset()) is not None:
         return value.replace(tzinfo=timezone(offset))
-    return frozenset(map(_comparable, value)) if isinstance(value, set | frozenset) else value
+    return frozenset(map(comparable, value)) if isinstance(value, set | frozenset) else value
 
 
 def _is_same_json(sent: Any, read: Any) -> bool:

@@ -184,3 +184,44 @@ def test_avro_refuses_a_time_without_a_zone_instead_of_giving_it_one():
 def test_a_field_without_an_avro_type_is_named_at_once(annotation):
     with pytest.raises(TypeError, match=r"A\.odd has"):
         Avro(Registry(), create_model("A", odd=annotation))
+
+
+def logical(kind, name):
+    return {"type": kind, "logicalType": name}
+
+
+def with_field(avro_type, *others):
+    return {"type": "record", "name": "A", "fields": [{"name": "odd", "type": avro_type}, *others]}
+
+
+@pytest.mark.parametrize(
+    ("value", "avro_type"),
+    [
+        (SecretStr("a"), "string"),
+        (2**60 + 1, "double"),
+        (NOW.replace(tzinfo=None), logical("long", "timestamp-millis")),
+        (NOW, logical("long", "local-timestamp-micros")),
+        (NOW, logical("int", "date")),
+        (NOW.timetz(), logical("long", "time-micros")),
+    ],
+)
+def test_a_given_schema_changes_no_value_either(value, avro_type):
+    model = create_model("A", odd=list[type(value)])
+    serializer = Avro(Registry(), with_field({"type": "array", "items": avro_type}), model=model)
+    with pytest.raises(ValueError, match=r"A\.odd\.0 would be read back as another value"):
+        serializer.serialize(model(odd=[value]), CONTEXT)
+
+
+@pytest.mark.parametrize(
+    ("value", "avro_type"),
+    [
+        (0.1, "float"),
+        (Decimal("0.1"), "float"),
+        (NOW.time(), logical("int", "time-millis")),
+        (NOW.replace(tzinfo=None), logical("long", "local-timestamp-millis")),
+    ],
+)
+def test_a_given_schema_may_have_less_precision_and_more_fields_than_the_model(value, avro_type):
+    model = create_model("A", __config__=ConfigDict(extra="forbid"), odd=set[type(value)])
+    schema = with_field({"type": "array", "items": avro_type}, {"name": "note", "type": "string", "default": ""})
+    assert Avro(Registry(), schema, model=model).serialize(model(odd={value}), CONTEXT)
