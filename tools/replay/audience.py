@@ -23,6 +23,8 @@ class Readership:
     readers: Mapping[str, frozenset[str]] = field(default_factory=dict)
     #: Why `readers` may be incomplete.
     problem: str | None = None
+    #: The origins in which a copy replaces its original. A group that is new or behind must not pass over that copy.
+    compacted: frozenset[str] = frozenset()
 
     def describe_others(self) -> str | None:
         """Name the groups that would get a record that has not failed in them. Return None if there are none."""
@@ -31,15 +33,29 @@ class Readership:
         parts = []
         for topic, failed in sorted(self.failed.items()):
             readers, named = set(self.readers.get(topic, ())), set(filter(None, failed))
-            if others := {reader for reader in readers if named - {reader}}:
+            if others := self._others(topic):
                 parts.append(f"records of {topic} that failed in {some_of(named)} would also reach {some_of(others)}")
                 if absent := named - readers:
                     parts.append(f"{some_of(absent)} may no longer read {topic}")
-            if self.is_ambiguous(topic):
+                if topic in self.compacted:
+                    parts.append(f"{topic} is compacted, so its records can only be sent for all groups")
+            if self._is_ambiguous(topic):
                 parts.append(f"{topic} is read by {some_of(readers)}, and some dead letters name no group")
         return "; ".join(parts) or None
 
-    def is_ambiguous(self, topic: str) -> bool:
+    def obstacle(self, topic: str, group: str) -> str | None:
+        """Return why a dead letter of this origin cannot be sent for its group alone, or None if it can."""
+        if not group:
+            return "no header names the failed group" if self._is_ambiguous(topic) else None
+        if topic in self.compacted and (self.problem is not None or self._others(topic)):
+            return f"{topic} is compacted, so the copy replaces its original for every group"
+        return None
+
+    def _others(self, topic: str) -> set[str]:
+        named = set(filter(None, self.failed.get(topic, ())))
+        return {reader for reader in self.readers.get(topic, ()) if named - {reader}}
+
+    def _is_ambiguous(self, topic: str) -> bool:
         """Return whether some dead letters of this origin name no group, and several groups may have failed."""
         return "" in self.failed.get(topic, ()) and (self.problem is not None or len(self.readers.get(topic, ())) > 1)
 

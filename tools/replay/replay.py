@@ -529,7 +529,7 @@ class Replay:
         if self._twins:
             items = [item for item in items if item.sending.record not in self._twins]
         if self._choice.audience is Audience.FAILED_GROUP:
-            items = self._without_ambiguous(items)
+            items = self._for_failed_groups(items)
         batch: list[_Item] = []
         contents: list[ConsumerRecord] = []
         size_bytes, self._reports = 0, []
@@ -551,14 +551,12 @@ class Replay:
             elif is_bare and item.letter is not None:
                 yield []
 
-    def _without_ambiguous(self, items: list[_Item]) -> list[_Item]:
-        """Leave out the dead letters that cannot be sent for the failed group, because that group is unknown."""
-        if not (origins := set(filter(self._readership.is_ambiguous, self._readership.failed))):
-            return items
+    def _for_failed_groups(self, items: list[_Item]) -> list[_Item]:
+        """Leave out the dead letters that can only be sent for all groups."""
         kept = []
         for item in items:
-            if item.sending.is_return and not item.kind.group and item.kind.destination in origins:
-                self._leave_out(item.sending.record, "no header names the failed group -> send it for all groups")
+            if item.sending.is_return and (why := self._readership.obstacle(item.kind.destination, item.kind.group)):
+                self._leave_out(item.sending.record, f"{why} -> send it with replay --for all-groups")
             else:
                 kept.append(item)
         return kept
@@ -574,7 +572,7 @@ class Replay:
         headers = letter.own_headers(content)
         if self._choice.audience is Audience.ALL_GROUPS:
             return Outgoing(sending, topic, partition, key, value, headers, self._twins.of(sending.record))
-        if letter.reading_group:
+        if letter.reading_group and topic not in self._readership.compacted:
             headers += headers_for_group(letter.reading_group, topic, key, value)
         return Outgoing(sending, topic, partition, key, value, headers)
 
@@ -636,7 +634,7 @@ class Replay:
         return notes
 
     async def _inspect_destinations(self) -> list[str]:
-        """Learn the size limits, and return notes on compaction."""
+        """Learn the size limits and which destinations are compacted, and return notes on compaction."""
         names = sorted({each.kind.destination for each in self.plan.groups if each.waiting and not each.obstacle})
         resources = [ConfigResource(ResourceType.TOPIC, name) for name in names]
         described = await self._admin.describe_configs(resources, names=("cleanup.policy", "max.message.bytes"))
@@ -649,4 +647,5 @@ class Replay:
             self._limits_bytes[resource.name] = int(settings.get("max.message.bytes") or 0)
             if "compact" in settings.get("cleanup.policy", ""):
                 notes.append(f"{resource.name} is compacted, so {effect}")
+                self._readership = replace(self._readership, compacted=self._readership.compacted | {resource.name})
         return notes

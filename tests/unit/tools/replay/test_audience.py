@@ -28,7 +28,8 @@ class Shop:
 
     def __init__(self, fake, session, groups):
         self.session = session
-        self.orders, self.letters = fake.add_topic("orders").logs[0], fake.add_topic("dlq").logs[0]
+        self.topic = fake.add_topic("orders")
+        self.orders, self.letters = self.topic.logs[0], fake.add_topic("dlq").logs[0]
         self.handled = {group: Counter() for group in groups}
         self._positions = dict.fromkeys(groups, 0)
         for group in groups:
@@ -188,3 +189,23 @@ def test_the_console_names_the_other_groups_and_sends_only_after_a_choice(route,
 def test_a_renamed_group_is_pointed_out():
     readership = Readership(failed={"orders": {"billing"}}, readers={"orders": frozenset({"billing-2"})})
     assert readership.describe_others().endswith("would also reach billing-2; billing may no longer read orders")
+
+
+def test_a_copy_that_replaces_its_original_in_a_compacted_topic_is_for_every_group():
+    """A group that is new or behind would otherwise get neither of them."""
+
+    async def main():
+        for others in (), ("totals",):
+            async with shop("billing", *others) as it:
+                it.topic.configs["cleanup.policy"] = "compact,delete"
+                it.order(b"1")
+                it.work(lambda group, _: group == "billing")
+                if others:
+                    with pytest.raises(CommandFailed, match="orders is compacted"):
+                        await it.replay()
+                    with pytest.raises(CommandFailed, match="1 record cannot be sent"):
+                        await it.replay(audience=Audience.FAILED_GROUP)
+                await it.replay(audience=Audience.ALL_GROUPS if others else None)
+                assert [each.headers for each in it.records()] == [(), ()]
+
+    asyncio.run(main())
