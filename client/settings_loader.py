@@ -3,7 +3,7 @@
 import os
 from collections.abc import Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from client.client_file import (
     AUTHORITY_VARIABLE,
@@ -26,10 +26,9 @@ from client.client_file import (
 )
 from client.config import CLIENT_KEYS, CONSUMER_KEYS, PRODUCER_KEYS, SHARE_CONSUMER_KEYS, Setting, client_config
 from client.network.problem_log import log
+from client.registry_login import open_registry
+from client.schemas.registry import SchemaRegistry
 from cluster.config.values import ConfigError
-
-if TYPE_CHECKING:
-    from client.schemas.registry import SchemaRegistry
 
 _SERVERS: Final = "bootstrap.servers"
 _PREFIX: Final = "KAFKA_"
@@ -74,10 +73,8 @@ class ClientSettings:
         return self._only(CLIENT_KEYS)
 
     @property
-    def registry(self) -> "SchemaRegistry":
+    def registry(self) -> SchemaRegistry:
         """A client of the schema registry, for the serializers. Raises ConfigError if the settings name none."""
-        from client.registry_login import open_registry
-
         if not (url := self._values.get(REGISTRY_URL)):
             advice = f"set {URL_VARIABLE}, or {REGISTRY_URL} if the settings come from a file"
             raise ConfigError(f"no schema registry is known -> {advice}")
