@@ -82,10 +82,10 @@ class BatchScheduler(Scheduler):
     def start_next(self, now_ms: int) -> Job | None:
         while not self.running and self.ready_count:
             if (batch := self._take()).parts:
-                if not batch.attempts:
-                    batch.started_ms = now_ms
-                batch.attempts += 1
                 batch.turn = self._next_turn = self._next_turn + 1
+                if not batch.attempts:
+                    batch.started_ms, batch.number = now_ms, batch.turn
+                batch.attempts += 1
                 self.running[batch] = None
                 return batch
         return None
@@ -99,7 +99,7 @@ class BatchScheduler(Scheduler):
         self._was_retry = bool(self._due) and not (self._was_retry and (self._formed or self._is_fresh_due))
         if self._was_retry:
             return self._due.popleft()
-        batch = self._formed.popleft() if self._formed else self._batch_of(self._take_fresh())
+        batch = self._formed.popleft() if self._formed else Batch(self._take_fresh())
         if self._parked:
             batch.set_parts([rest for part in batch.parts if (rest := self._park(part)).records])
         return batch
@@ -128,10 +128,6 @@ class BatchScheduler(Scheduler):
                 parked.append(Part(part.stretch, [record]))
         return Part(part.stretch, free)
 
-    def _batch_of(self, parts: list[Part]) -> Batch:
-        self._next_number += 1
-        return Batch(parts, self._next_number)
-
     def _run_next(self, parts: Iterable[Part], records_max: int) -> None:
         """Put these records before all that have not failed, in batches of at most `records_max`."""
         groups: list[list[Part]] = []
@@ -144,7 +140,7 @@ class BatchScheduler(Scheduler):
                 part, rest = rest.cut(room)
                 groups[-1].append(part)
                 room -= len(part.records)
-        self._formed.extendleft(map(self._batch_of, reversed(groups)))
+        self._formed.extendleft(map(Batch, reversed(groups)))
 
     # Outcomes.
 

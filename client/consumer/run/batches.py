@@ -74,8 +74,8 @@ class Batch(Job):
 
     __slots__ = ("parts",)
 
-    def __init__(self, parts: list[Part], number: int) -> None:
-        super().__init__(None, parts[0].stretch.partition, number, None, 0)
+    def __init__(self, parts: list[Part]) -> None:
+        super().__init__(None, parts[0].stretch.partition, 0, None, 0)
         self.set_parts(parts)
 
     def set_parts(self, parts: list[Part]) -> None:

@@ -32,7 +32,7 @@ class Job:
         #: The handler's argument, not deserialized.
         self.item = item
         self.partition = partition
-        #: Increases in the order of the polls.
+        #: Increases in the order of the polls. A batch gets it at its first attempt.
         self.number = number
         #: None if the job waits for no other.
         self.lane = lane

@@ -23,6 +23,8 @@ def failure_of(error: BaseException, job: Job) -> Failure:
     if isinstance(error, BaseExceptionGroup):
         # A handler's `asyncio.TaskGroup` wraps what its tasks raise.
         failures = {failure_of(each, job) for each in error.exceptions}
+        if Failure.OUTAGE in failures:
+            return Failure.OUTAGE
         return failures.pop() if len(failures) == 1 else Failure.UNEXPLAINED
     if isinstance(error, RetryLater):
         return Failure.OUTAGE

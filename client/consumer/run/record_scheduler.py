@@ -20,6 +20,7 @@ from client.consumer.run.totals import RunTotals
 class RecordScheduler(Scheduler):
     def __init__(self, options: RunOptions, totals: RunTotals) -> None:
         super().__init__(options, totals)
+        self._next_number = 0
         #: The jobs behind the first one of each lane, or None if there are none. An empty lane has no entry.
         self._lanes: dict[Hashable, deque[Job] | None] = {}
         #: A heap, by the job's number.

@@ -44,7 +44,6 @@ class Scheduler(ABC):
         self._options = options
         self._totals = totals
         self._limit = DeadLetterLimit(options.dead_letters_in_a_row, totals)
-        self._next_number = 0
         self._next_turn = 0
         #: A heap, by the time of the retry. Each entry also says whether the job is held.
         self._retries: list[tuple[int, int, bool, Job]] = []
@@ -114,10 +113,7 @@ class Scheduler(ABC):
     def on_succeeded(self, job: Job) -> bool:
         """Return whether `next_due_ms` may have changed."""
         self.finish(job, is_done=True)
-        limit = self._limit
-        if job.turn > limit.succeeded_turn and job.failures is None:
-            limit.succeeded_turn = job.turn
-        if (self.failing or self._totals.dead_letters_in_a_row) and limit.on_success(job):
+        if (self.failing or self._totals.dead_letters_in_a_row) and self._limit.on_success(job):
             # An attempt that is in flight, or that meets a dependency that is only starting, must not be the last.
             for each in self.failing:
                 assert each.failures is not None

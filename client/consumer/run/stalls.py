@@ -15,6 +15,7 @@ class _Failing(NamedTuple):
     """The failures since a success."""
 
     handled_records: int
+    attempts: int
     given_up_records: int
     first_ms: int
     last_ms: int
@@ -42,15 +43,14 @@ class Stalls:
     def on_failure(self, now_ms: int, error: str, *, is_given_up: bool) -> None:
         handled_records = self.totals.handled_records
         if (earlier := self._failing) is None or earlier.handled_records != handled_records:
-            earlier = _Failing(handled_records, 0, now_ms, now_ms, error)
-        self._failing = _Failing(
-            handled_records, earlier.given_up_records + is_given_up, earlier.first_ms, now_ms, error
-        )
+            earlier = _Failing(handled_records, 0, 0, now_ms, now_ms, error)
+        attempts, given_up_records = earlier.attempts + 1, earlier.given_up_records + is_given_up
+        self._failing = _Failing(handled_records, attempts, given_up_records, earlier.first_ms, now_ms, error)
 
     def trouble(self, now_ms: int, stall_ms: int, *, is_retrying: bool, advice: str) -> KafkaError | None:
-        """Failures shorten the time to five seconds, because they show that the handler is not merely slow."""
+        """Repeated failures shorten the time to five seconds, because the handler is then not merely slow."""
         failing, waiting, totals = self._failing, self._waiting, self.totals
-        if failing is not None and failing.handled_records == totals.handled_records:
+        if failing is not None and failing.attempts > 1 and failing.handled_records == totals.handled_records:
             # One bad record on a quiet topic is no trouble.
             is_recent = failing.given_up_records > 1 and now_ms - failing.last_ms < _AFTER_GIVING_UP_MS
             failed_ms = (now_ms if is_retrying else failing.last_ms) - failing.first_ms

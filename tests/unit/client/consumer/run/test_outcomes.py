@@ -2,6 +2,7 @@
 
 import asyncio
 from contextlib import asynccontextmanager
+from random import Random
 
 import pytest
 
@@ -9,7 +10,7 @@ from client import BadRecord, RetryLater, SchemaRegistryError
 from client.replay_headers import headers_for_group
 from cluster.records.record import NewRecord, build_batch
 from tests.unit.client.consumer.rig import A, B
-from tests.unit.client.consumer.run.rig import QUIET, new_consumer, run
+from tests.unit.client.consumer.run.rig import QUIET, new_consumer, run, until
 
 
 class Shop:
@@ -22,6 +23,8 @@ class Shop:
         self.written, self.handled, self.calls = 0, [], 0
         self.bad, self.bad_error, self.outage, self.registry_error = set(), LookupError, None, None
         self.before_s, self.after_s = 0.005, 0
+        #: Returns the factor of both times for one call.
+        self.spread = lambda: 1
 
     def write(self, count, *, key=None, is_bad=False):
         numbers, self.written = range(self.written, self.written + count), self.written + count
@@ -50,12 +53,12 @@ class Shop:
     async def handle(self, given):
         numbers = [record.value for record in given] if self.method == "run_batches" else [given.value]
         self.calls += 1
-        await asyncio.sleep(self.before_s)
+        await asyncio.sleep(self.before_s * self.spread())
         if self.outage is not None:
             raise self.outage("the database is down")
         if self.bad.intersection(numbers):
             raise self.bad_error("no such customer")
-        await asyncio.sleep(self.after_s)
+        await asyncio.sleep(self.after_s * self.spread())
         self.handled += numbers
 
     @asynccontextmanager
@@ -133,6 +136,7 @@ def test_a_bad_record_ends_a_run_without_a_dead_letter_topic_and_is_not_committe
     [
         (RetryLater, None),
         (in_task_group(RetryLater), None),
+        (lambda text: ExceptionGroup("tasks", [OSError(text), RetryLater(text)]), None),
         (None, lambda: SchemaRegistryError("does not respond")),
         (None, lambda: SchemaRegistryError("a proxy has no backend", 404)),
         (None, ConnectionRefusedError),
@@ -207,6 +211,23 @@ def test_the_successes_that_are_in_flight_when_an_outage_begins_allow_no_more_de
     in_shop(scenario)
 
 
+@pytest.mark.parametrize("seed", range(6))
+def test_the_records_that_are_in_flight_when_an_outage_begins_count_although_later_ones_have_overtaken_them(seed):
+    async def scenario(fake):
+        shop, rng = Shop(fake, "run"), Random(seed)
+        shop.before_s, shop.spread = rng.choice((0.1, 1, 3)), rng.random
+        async with shop.working():
+            for _ in range(bursts := rng.choice((1, 4))):
+                await asyncio.sleep(shop.before_s / 10)
+                shop.write(100 // bursts)
+            await until(lambda: len(shop.handled) >= 20)
+            shop.outage = OSError
+            await asyncio.sleep(30)
+            assert len(shop.dead) == 10
+
+    run(scenario)
+
+
 @pytest.mark.parametrize("retries", [0, 5])
 def test_an_outage_on_a_slow_topic_is_trouble_between_its_records(in_shop, retries):
     async def scenario(shop):
@@ -276,6 +297,59 @@ def test_all_bad_records_of_a_backlog_become_dead_letters_without_further_traffi
     in_shop(scenario)
 
 
+@pytest.mark.parametrize("step", [10, 3])
+def test_the_bad_records_of_a_backlog_also_become_dead_letters_if_handlers_end_in_any_order(step):
+    async def scenario(fake):
+        shop = Shop(fake, "run")
+        shop.bad, shop.spread = set(range(0, 400, step)), Random(step).random
+        shop.write(400)
+        async with shop.working():
+            await asyncio.sleep(20)
+            assert (shop.dead, shop.is_settled) == (sorted(shop.bad), True)
+
+    run(scenario)
+
+
+def test_bad_records_that_fail_after_all_good_ones_of_a_full_window_do_not_stop_its_partition():
+    async def scenario(fake):
+        async def handle(record):
+            if record.value in shop.bad:
+                await asyncio.sleep(1)
+            await Shop.handle(shop, record)
+
+        shop = Shop(fake, "run")
+        shop.handle = handle
+        shop.write(2, key=b"k", is_bad=True)
+        for number in range(40):
+            shop.write(1, key=b"bad %d" % number, is_bad=True), shop.write(1, key=b"good")
+        shop.write(200, key=b"good")
+        async with shop.working({"acknowledgement_window_records": 100}):
+            await asyncio.sleep(60)
+            assert (shop.dead, shop.is_settled) == (sorted(shop.bad), True)
+
+    run(scenario)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("seed", [0, 1, 2, 17, 24, 27, 30])
+def test_no_mix_of_good_and_bad_records_stops_a_backlog(seed):
+    async def scenario(fake):
+        async def handle(record):
+            if record.value in shop.bad:
+                await asyncio.sleep(failure_s)
+            await Shop.handle(shop, record)
+
+        shop, rng = Shop(fake, "run"), Random(seed)
+        key_count, bad_share, failure_s = rng.choice((5, 50, 10**6)), rng.choice((0.2, 0.5)), rng.choice((0, 0.3, 0.3))
+        shop.handle, shop.spread = handle, rng.random
+        for number in range(300):
+            shop.write(1, key=b"%d" % rng.randrange(key_count), is_bad=number < 200 and rng.random() < bad_share)
+        async with shop.working({"acknowledgement_window_records": 100}, retries=1):
+            await until(lambda: shop.consumer.health().handled_records == 300 - len(shop.bad))
+
+    run(scenario)
+
+
 def test_a_dependency_that_comes_back_for_one_record_costs_only_ten_more(in_shop):
     async def scenario(shop):
         shop.bad_error = OSError
@@ -338,6 +412,18 @@ def test_one_bad_record_on_a_quiet_topic_is_no_trouble(in_shop):
         shop.write(1, is_bad=True)
         async with shop.working():
             assert (await shop.troubles(40), shop.dead) == ({False}, [0])
+
+    in_shop(scenario)
+
+
+def test_one_failure_of_a_slow_handler_is_no_trouble(in_shop):
+    async def scenario(shop):
+        shop.outage, shop.after_s = OSError, 20
+        shop.write(1)
+        async with shop.working():
+            await until(lambda: shop.consumer.health().retried_records)
+            shop.outage = None
+            assert (await shop.troubles(22), shop.handled) == ({False}, [0])
 
     in_shop(scenario)
 
