@@ -9,6 +9,7 @@ from typing import Any
 import click
 
 from cli.dropped_options import refuse_dropped_options
+from cli.standard_output import complete_each_write
 from cli.suggestions import check_command_exists, with_kcat_hint
 from cluster import PACKAGE_PREFIX
 
@@ -112,6 +113,7 @@ class LazyGroup(click.Group):
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
         """Run as a program. A garbage collection at the exit would slow every short command."""
         atexit.register(gc.freeze)
+        complete_each_write()
         return super().__call__(*args, **kwargs)
 
     def list_commands(self, ctx: click.Context) -> list[str]:
