@@ -1,39 +1,19 @@
-"""Names of subjects and contexts. `:.name:subject` is a subject in the context `.name`, and `:.name:` is the context.
+"""Which subjects a context, a prefix or a scope includes. `client/schemas/subject_names.py` has the form of names.
 
 A *scope* is what a config or a mode belongs to: a subject, a context, or None for the default context.
 """
 
-import re
-from typing import Final
-
+from client.schemas.subject_names import ANY_CONTEXT as ANY_CONTEXT
+from client.schemas.subject_names import COMPANION_SUFFIX as COMPANION_SUFFIX
+from client.schemas.subject_names import DEFAULT_CONTEXT as DEFAULT_CONTEXT
+from client.schemas.subject_names import GLOBAL_SCOPE, scope_error, subject_error
+from client.schemas.subject_names import join as join
+from client.schemas.subject_names import split as split
 from node.registry.errors import Code, RegistryError
-
-DEFAULT_CONTEXT: Final = "."
-#: The scope whose config and mode apply to all contexts.
-GLOBAL_SCOPE: Final = ":.__GLOBAL:"
-#: A prefix that begins with this matches subjects in all contexts.
-ANY_CONTEXT: Final = ":*:"
-#: See `companions`.
-COMPANION_SUFFIX: Final = "#indexes"
-NAME_CHARS_MAX: Final = 1_000
-
-_CONTROL_CHARACTER: Final = re.compile("[\x00-\x1f\x7f-\x9f]")
-
-
-def split(subject: str) -> tuple[str, str]:
-    """Return the context, and the name within it."""
-    if not subject.startswith(":."):
-        return DEFAULT_CONTEXT, subject
-    context, _, name = subject[1:].partition(":")
-    return context, name
 
 
 def context_of(subject: str) -> str:
     return split(subject)[0]
-
-
-def join(context: str, name: str) -> str:
-    return name if context == DEFAULT_CONTEXT else f":{context}:{name}"
 
 
 def qualified(subject: str, context: str) -> str:
@@ -61,18 +41,11 @@ def enclosing_scopes(scope: str | None) -> list[str | None]:
 
 def check_scope(scope: str) -> None:
     """Raise RegistryError unless a new subject, config or mode may have this name."""
-    name = split(scope)[1]
-    if len(scope.removesuffix(COMPANION_SUFFIX)) > NAME_CHARS_MAX or _CONTROL_CHARACTER.search(scope):
-        cause = f"a subject has at most {NAME_CHARS_MAX} characters, and no control characters"
-    elif name in ("__GLOBAL", "__EMPTY") or name.startswith((":.", ANY_CONTEXT)):
-        cause = "the name is reserved"
-    else:
-        return
-    raise RegistryError(Code.INVALID_SUBJECT, f"The subject {scope[:100]!r} is not valid: {cause}")
+    if error := scope_error(scope):
+        raise RegistryError(Code.INVALID_SUBJECT, error)
 
 
 def check_subject(subject: str) -> None:
     """Raise RegistryError unless schemas may be registered under this name."""
-    check_scope(subject)
-    if not split(subject)[1] or subject.startswith(GLOBAL_SCOPE):
-        raise RegistryError(Code.INVALID_SUBJECT, f"{subject!r} cannot hold schemas: name a subject in a context")
+    if error := subject_error(subject):
+        raise RegistryError(Code.INVALID_SUBJECT, error)

@@ -10,6 +10,7 @@ from testkit.local.cluster import ClusterError, LocalCluster
 from testkit.local.secure_clients import client_settings
 from tools.declared.applier import Applier, passwords_for
 from tools.declared.model import Declaration
+from tools.declared.plan import SetPassword, Step
 from tools.registry_target import RegistryTarget
 from tools.target import Target
 from tools.waiting import run_in_thread
@@ -23,6 +24,7 @@ def apply_to_local(
     """Leave out the services unless the cluster is secured. Raises ClusterError.
 
     A test cluster passes `test_passwords` instead of those that the file names, and its steps need no confirmation.
+    These passwords are always set, because a test may have changed them.
     """
     login = client_settings(cluster.directory)
     declared = declared.for_brokers(len(cluster.nodes)).without(["services"] if login is None else [])
@@ -40,6 +42,12 @@ def apply_to_local(
                 raise ClusterError("the file cannot be applied: " + "\n".join(plan.refusals))
             for step, risk in plan.unconfirmed(()) if test_passwords is None else ():
                 raise ClusterError(f"{step}: {risk.consequence} -> start without --file, and use `blumfeld apply`")
+            if test_passwords is not None:
+                plan.steps = [each for each in plan.steps if not isinstance(each.action, SetPassword)] + [
+                    Step("service", name, "set the password", SetPassword(name, service.password.mechanisms))
+                    for name, service in declared.services.items()
+                    if service.password
+                ]
             await admin.carry_out(plan, passwords_for(plan, declared) if test_passwords is None else test_passwords)
 
     try:

@@ -7,15 +7,16 @@ than the old or the new one, or denies what both allow.
 import asyncio
 import os
 from collections import defaultdict
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict
 from functools import partial
+from http import HTTPStatus
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
 from client.admin.admin import BROKER_DEFAULT, ConfigResource, NewTopic, ResourceType
 from client.admin.users import NewScramCredential
-from client.schemas.registry import SchemaRegistry
+from client.schemas.registry import SchemaRegistry, SchemaRegistryError
 from cluster.config.values import ConfigError
 from cluster.errors import ErrorCode, KafkaError
 from cluster.security.acls import AclFilter, Permission
@@ -128,6 +129,18 @@ class Applier(StateReader):
                 assert isinstance(step.action, SetCompatibility | RegisterSchema), "the step is of a subject"
                 progress(f"changing the registry: step {number} of {len(steps)}")
                 await asyncio.to_thread(self._subjects.take, step.action)
+        await self._wait_for_registry(self._subjects, {each.name for each in steps})
+
+    async def _wait_for_registry(self, subjects: Subjects, changed: Collection[str]) -> None:
+        """A registry may take a schema for an earlier version, and one of its instances may be behind."""
+
+        async def obstacle() -> str | None:
+            left = await asyncio.to_thread(subjects.plan, changed)
+            for refusal in left.refusals:
+                raise SchemaRegistryError(refusal, HTTPStatus.BAD_REQUEST)
+            return f"the registry still differs from the file: {left.steps[0]}" if left.steps else None
+
+        await wait_until(obstacle, self._cluster.deadline().remaining_ms())
 
     async def _with_removed_records(self, step: Step) -> Step:
         action, risk = step.action, step.risk

@@ -3,9 +3,10 @@
 import asyncio
 import re
 from collections import defaultdict
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import partial
 from graphlib import CycleError, TopologicalSorter
 from pathlib import Path
 from typing import Any, Final
@@ -19,7 +20,7 @@ from client.schemas.registry import SchemaRegistry, SchemaRegistryError, SchemaV
 from cluster.config.values import ConfigError
 from cluster.security.acls import Acl
 from cluster.security.scram import ScramMechanism
-from tools.declared.file import read_service
+from tools.declared.file import check_subject_name, read_service
 from tools.declared.grant_lines import service_fields
 from tools.declared.state import Configs, Security, StateReader
 from tools.declared.subjects import TypedSchema, conflicts_of, in_threads, parse_stored
@@ -72,7 +73,8 @@ async def read_export(
         if (groups := await reader.list_configured_groups()) is None:
             export.left_out.append("the configs of queues, which this cluster cannot list")
         configs = await reader.read_configs(ResourceType.GROUP, groups or ())
-        names = _declarable("queue", [name for name, each in configs.items() if each.own], export)
+        configured = [name for name, each in configs.items() if each.own]
+        names = _declarable("queue", configured, partial(check_name, "queue"), export)
         export.sections["queues"] = {name: _config_fields(configs[name]) for name in names}
     if registry is not None:
         with registry.reusing_connections():
@@ -92,11 +94,11 @@ async def _topics(reader: StateReader, export: Export) -> dict[str, Any]:
     return topics
 
 
-def _declarable(noun: str, names: Collection[str], export: Export) -> list[str]:
+def _declarable(noun: str, names: Collection[str], check: Callable[[str], None], export: Export) -> list[str]:
     kept = []
     for name in names:
         try:
-            check_name(noun, name)
+            check(name)
             kept.append(name)
         except ConfigError:
             export.left_out.append(f"the {noun} {name!r}, whose name a file cannot declare")
@@ -150,7 +152,7 @@ def _subjects(registry: SchemaRegistry, directory: str, export: Export) -> dict[
         )
         return level, versions, _find_breaking(registry, level, versions)
 
-    names = _declarable("subject", registry.subjects(), export)
+    names = _declarable("subject", registry.subjects(), check_subject_name, export)
     found = dict(zip(names, in_threads(read, names), strict=True))
     positions = {(name, each.version): number for name in names for number, each in enumerate(found[name][1], 1)}
 

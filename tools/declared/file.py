@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Final
 
 from client.schemas.format import LEVELS, TEXT_BYTES_MAX, TYPE_BY_SUFFIX
+from client.schemas.subject_names import join, split, subject_error
 from cluster.config.text import decode_text
 from cluster.config.values import ConfigError
 from cluster.errors import KafkaError
@@ -145,13 +146,22 @@ def _one_of(value: Value, fields: Mapping[str, Value], names: Collection[str]) -
     return given[0]
 
 
+def check_subject_name(name: str) -> None:
+    """Raises ConfigError."""
+    check_name("subject", name)
+    if error := subject_error(name):
+        raise ConfigError(error)
+    if (listed := join(*split(name))) != name:
+        raise ConfigError(f"a registry lists the subject {name!r} under another name -> write {listed!r}")
+
+
 def _subjects(entries: list[tuple[Value, Value]], directory: Path) -> dict[str, Subject]:
     fields = {value.name: value.fields("compatibility", "schemas") for _, value in entries}
     items = {name: each["schemas"].items() if "schemas" in each else [] for name, each in fields.items()}
     counts, subjects = {name: len(each) for name, each in items.items()}, {}
     for key, value in entries:
         with key.locating(ConfigError):
-            check_name("subject", value.name)
+            check_subject_name(value.name)
         level = fields[value.name].get("compatibility")
         schemas = [_schema(each, directory, counts) for each in items[value.name]]
         if level is None and any(each.is_breaking for each in schemas):

@@ -6,6 +6,7 @@ A plan depends only on the two, so after an interruption the next plan has exact
 import shlex
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
+from typing import NamedTuple
 
 from client.admin.admin import ConfigResource, ResourceType
 from client.network.metadata import TopicMetadata
@@ -28,6 +29,13 @@ from tools.declared.plan import (
 from tools.declared.risks import consequence_of, is_same
 from tools.declared.state import ClusterState, Configs, Security
 from tools.security.acl_rules import operation_name
+
+
+class _Guarded(NamedTuple):
+    """The resources with an ACL, in a cluster where all users may use the others."""
+
+    before: set[str]
+    after: set[str]
 
 
 def plan_cluster(declared: Declaration, state: ClusterState) -> Plan:
@@ -100,7 +108,13 @@ def _plan_services(plan: Plan, services: Mapping[str, Service], found: Security)
     for acl in found.acls:
         by_principal[acl.principal].add(acl)
     allowed = {acl.principal for acl in found.acls if acl.permission is Permission.ALLOW}
-    guarded = set(map(_resource_text, found.acls)) if found.is_open_without_entries else None
+    guarded = None
+    if found.is_open_without_entries:
+        final = by_principal | {user(name): service.acls for name, service in services.items()}
+        guarded = _Guarded(
+            before=set(map(_resource_text, found.acls)),
+            after={_resource_text(acl) for acls in final.values() for acl in acls},
+        )
     others = (by_principal.keys() | map(user, (*found.mechanisms, *found.quotas))) - set(map(user, services))
     plan.omitted += [f"user {each.removeprefix('User:')}" for each in sorted(others)]
     for name, service in services.items():
@@ -124,20 +138,25 @@ def _plan_user(plan: Plan, name: str, service: Service, found: Security) -> None
 
 
 def _plan_acls(
-    plan: Plan, name: str, wanted: frozenset[Acl], found: set[Acl], guarded: set[str] | None, *, has_permissions: bool
+    plan: Plan, name: str, wanted: frozenset[Acl], found: set[Acl], guarded: _Guarded | None, *, has_permissions: bool
 ) -> None:
-    """`guarded` has the resources with an ACL if all users may use the others, and is None otherwise."""
     for resource, acls in _by_resource(wanted - found):
         risk = None
-        if guarded is not None and resource not in guarded:
+        if guarded is not None and resource not in guarded.before:
             risk = Risk(f"{name}/restrict:{resource}", "its first ACL can deny the resource to all other users")
         elif has_permissions and acls[0].permission is Permission.DENY:
             risk = Risk(f"{name}/deny:{resource}", "requests that succeed today can be denied")
         plan.steps.append(Step("service", name, _entries_text(resource, acls), AddAcls(acls), risk))
+    staying = {_group_of(acls[0]): acls for _, acls in _by_resource(wanted)}
     for resource, acls in _by_resource(found - wanted):
         is_allowing = acls[0].permission is Permission.ALLOW
         consequence = "the service loses this permission" if is_allowing else "requests that are denied can succeed"
-        risk = Risk(f"{name}/remove:{resource}", consequence)
+        if guarded is not None and resource not in guarded.after:
+            consequence = "all users can use a resource that no ACL matches"
+        # The confirmation names what stays, because an interruption changes what is left to remove.
+        kept = [each.operation for each in staying.get(_group_of(acls[0]), ())]
+        keeping = f"/keep={','.join(map(operation_name, kept))}" if kept else ""
+        risk = Risk(f"{name}/{'remove' if is_allowing else 'remove-deny'}:{resource}{keeping}", consequence)
         plan.steps.append(Step("service", name, f"remove: {_entries_text(resource, acls)}", RemoveAcls(acls), risk))
 
 
@@ -145,8 +164,12 @@ def _by_resource(acls: Iterable[Acl]) -> list[tuple[str, list[Acl]]]:
     """Group the entries that differ only in their operation. A resource is named like `topic:orders`."""
     groups = defaultdict[tuple[object, ...], list[Acl]](list)
     for acl in sorted(acls):
-        groups[acl.resource_type, acl.resource_name, acl.pattern_type, acl.permission, acl.host].append(acl)
+        groups[_group_of(acl)].append(acl)
     return [(_resource_text(each[0]), each) for each in groups.values()]
+
+
+def _group_of(acl: Acl) -> tuple[object, ...]:
+    return acl.resource_type, acl.resource_name, acl.pattern_type, acl.permission, acl.host
 
 
 def _resource_text(acl: Acl) -> str:

@@ -27,6 +27,7 @@ def _becomes(value: str) -> Callable[[str, str], bool]:
 
 
 _SOONER_COMPACTED: Final = "older values of a key are removed sooner"
+_SOONER_GIVEN_UP: Final = "jobs are given up sooner, and dropped without a dead-letter topic"
 _LESS_FLUSHED: Final = "a power loss can lose more acknowledged records"
 #: For each key: whether a change from the old to the new value is risky, and what it can do.
 _RISKS: Final[dict[str, tuple[Callable[[str, str], bool], str]]] = {
@@ -45,7 +46,11 @@ _RISKS: Final[dict[str, tuple[Callable[[str, str], bool], str]]] = {
     "errors.deadletterqueue.topic.name": (_becomes(""), "jobs that fail are dropped"),
     "errors.deadletterqueue.group.enable": (_becomes("false"), "the topic takes no more dead letters"),
     "errors.deadletterqueue.copy.record.enable": (_becomes("false"), "a dead letter lacks the job's key and value"),
-    "share.delivery.count.limit": (_is_lower, "jobs are given up sooner, and dropped without a dead-letter topic"),
+    "share.delivery.count.limit": (_is_lower, _SOONER_GIVEN_UP),
+    "share.record.lock.duration.ms": (_is_lower, _SOONER_GIVEN_UP),
+    "share.renew.acknowledge.enable": (_becomes("false"), _SOONER_GIVEN_UP),
+    "blumfeld.share.retry.delay.ms": (_is_lower, _SOONER_GIVEN_UP),
+    "blumfeld.share.retry.delay.max.ms": (_is_lower, _SOONER_GIVEN_UP),
     "share.auto.offset.reset": (
         lambda _, new: new.strip() != "earliest",
         "the first jobs of a new partition are skipped",

@@ -10,8 +10,10 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.mirroring import MIRROR_KEY_PREFIX
 from cluster.metadata.remote_log import COPIES_MARK, UNFINISHED_RESTORE
 from cluster.metadata.topic_names import SYSTEM_TOPICS
-from cluster.security.acls import Acl
+from cluster.security.acls import Acl, AclOperation
+from cluster.security.principals import user
 from cluster.security.scram import ScramMechanism
+from cluster.wire.messages.cluster_admin import DescribeClusterRequest
 from tools.configured_groups import configured_groups
 from tools.declared.model import Declaration
 from tools.reports.removals import RemovalAdmin
@@ -42,7 +44,7 @@ class Configs:
 class Security:
     #: None if the cluster has no authorizer.
     acls: Collection[Acl] | None = ()
-    #: Whether the cluster has told that all users may use a resource without ACLs. It is asked only for a new ACL.
+    #: Whether the cluster has told that all users may use a resource without ACLs. It is asked only if ACLs change.
     is_open_without_entries: bool = False
     mechanisms: Mapping[str, Collection[ScramMechanism]] = field(default_factory=dict)
     #: The limits that apply to one user, whatever the client id.
@@ -60,7 +62,7 @@ class ClusterState:
     topic_configs: Mapping[str, Configs] = field(default_factory=dict)
     security: Security = Security()
     queue_configs: Mapping[str, Configs] = field(default_factory=dict)
-    #: The groups that have members or offsets.
+    #: The groups that have members or offsets, or may have some that the user cannot see.
     groups: Collection[str] = ()
 
 
@@ -76,8 +78,16 @@ class StateReader(RemovalAdmin):
             topic_configs=await self.read_configs(ResourceType.TOPIC, declared.topics.keys() & topics.keys(), keys),
             security=await self.read_security(declared) if declared.services else Security(),
             queue_configs=await self.read_configs(ResourceType.GROUP, declared.queues),
-            groups={each.group_id for each in await self.list_groups()} if declared.queues else (),
+            groups=await self._groups_in_use(declared.queues) if declared.queues else (),
         )
+
+    async def _groups_in_use(self, queues: Collection[str]) -> Collection[str]:
+        """Without Describe on the cluster, the list omits groups whose configs the user may still change."""
+        deadline, request = self._cluster.deadline(), DescribeClusterRequest(include_cluster_authorized_operations=True)
+        response = await self._cluster.retrying(lambda: self._call(None, request, deadline), deadline)
+        if not response.cluster_authorized_operations & 1 << AclOperation.DESCRIBE:
+            return queues
+        return {each.group_id for each in await self.list_groups()}
 
     async def read_topics(self) -> dict[str, TopicMetadata]:
         return {each.name: each for each in await self.list_topics() if each.name not in SYSTEM_TOPICS}
@@ -96,15 +106,17 @@ class StateReader(RemovalAdmin):
         users = await list_users(self) if has_users else {}
         of_users, others = {}, []
         for quota in await self.describe_client_quotas() if has_quotas else ():
-            if (user := quota.entity.get("user")) is not None and len(quota.entity) == 1:
-                of_users[user] = quota.limits
+            if (name := quota.entity.get("user")) is not None and len(quota.entity) == 1:
+                of_users[name] = quota.limits
             else:
                 others.append(quota.entity)
         acls = await _unless(ErrorCode.SECURITY_DISABLED, self.describe_acls())
-        has_new = acls is not None and not set(acls).issuperset(acl for each in services or () for acl in each.acls)
+        wanted = {user(name): each.acls for name, each in declared.services.items()} if declared else {}
+        present = {each for each in acls or () if each.principal in wanted}
+        differs = acls is not None and present != set().union(*wanted.values())
         return Security(
             acls=acls,
-            is_open_without_entries=has_new and await self._is_open_without_entries(),
+            is_open_without_entries=differs and await self._is_open_without_entries(),
             mechanisms={name: [each.mechanism for each in infos] for name, infos in users.items()},
             quotas=of_users,
             other_quotas=others,

@@ -1,6 +1,6 @@
 """Compares the declared subjects with a schema registry, and registers what it lacks. All methods block."""
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Final, TypeVar
 from urllib.parse import quote
@@ -37,12 +37,15 @@ class Subjects:
         schemas = (each for subject in declared.values() for each in subject.schemas)
         self._imported = {each for schema in schemas for each in schema.references.values()}
 
-    def plan(self) -> Plan:
-        self._versions = {}
+    def plan(self, only: Collection[str] | None = None) -> Plan:
+        """With `only`, compare these subjects again, and rely on what is known of the others."""
+        wanted = self._declared.keys() if only is None else only
+        self._versions = {each: number for each, number in self._versions.items() if each.subject not in wanted}
         existing = set(self.registry.subjects())
         plan = Plan(omitted=[f"subject {name}" for name in sorted(existing - self._declared.keys())])
         with self.registry.reusing_connections():
-            for names in self._layers():
+            for layer in self._layers():
+                names = [name for name in layer if name in wanted]
                 for each in in_threads(lambda name: self._plan_subject(name, exists=name in existing), names):
                     plan.steps += each.steps
                     plan.refusals += each.refusals
@@ -78,12 +81,8 @@ class Subjects:
             self._look_up(each)
         found = [self._versions[each] for each in schemas if each in self._versions]
         missing = [each for each in schemas if each not in self._versions]
-        if missing != schemas[len(found) :]:
-            plan.refusals.append(
-                f"subject {name} lacks {self._file(missing[0]).name}, but has a later schema of the file, so it would "
-                "become the latest version -> restore the earlier text of that schema, or remove it from the file"
-            )
-            return plan
+        if refusal := self._wrong_order(schemas, found, missing):
+            return Plan(refusals=[f"subject {name} {refusal}"])
         if found and not missing and (newer := [each for each in versions if each > found[-1]]):
             plan.omitted.append(f"subject {name}: the newer version {', '.join(map(str, newer))}")
         if missing or subject.compatibility:
@@ -95,6 +94,22 @@ class Subjects:
                 "registry, or pass --skip subjects"
             )
         return plan
+
+    def _wrong_order(self, schemas: list[Reference], found: list[int], missing: list[Reference]) -> str | None:
+        """Return why the last schema cannot follow the others. A registry adds no version for a schema that it has."""
+        if missing != schemas[len(found) :]:
+            return (
+                f"lacks {self._file(missing[0]).name}, but has a later schema of the file, so it would become the "
+                "latest version -> restore the earlier text of that schema, or remove it from the file"
+            )
+        advice = "list the schemas oldest first; to return to an earlier one, delete the newer versions"
+        if found and not missing and found[-1] < max(found):
+            last = self._file(schemas[-1]).name
+            return f"has {last} as version {found[-1]}, but an earlier schema of the file as {max(found)} -> {advice}"
+        contents = [(each.text, each.references) for each in map(self._file, missing)]
+        if contents and any(each != contents[-1] for each in contents[contents.index(contents[-1]) :]):
+            return f"lists the schema of {self._file(missing[-1]).name} again, which adds no version -> {advice}"
+        return None
 
     def _mode(self, name: str) -> str:
         """Return nothing if the registry has no modes, or does not tell them to this user."""

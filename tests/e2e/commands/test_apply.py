@@ -1,11 +1,13 @@
 """`blumfeld apply` and `export` on secured clusters with a registry."""
 
+import asyncio
 import itertools
 import json
 import os
 import random
 import re
 import shlex
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -18,6 +20,8 @@ from cli.main import main
 from client.admin.calls import AdminCalls
 from client.schemas.registry import SchemaReference, SchemaText
 from tests.e2e.commands.declared_files import avro, check_cluster, draw
+from tools.declared.applier import Applier
+from tools.declared.file import read_declaration
 from tools.registry_target import RegistryTarget
 
 ID = {"name": "id", "type": "int"}
@@ -118,6 +122,10 @@ def test_after_an_interruption_a_second_run_completes_the_work_and_a_third_chang
         check_cluster(admin, registry_of(cluster), tmp_path, first, second)
     for name in first["topics"]:
         assert [each.value for each in cluster.read(name, 1)] == [b"kept"]
+    for name, subject in second["subjects"].items():
+        shuffled = rng.choices(subject["schemas"], k=3)
+        refusals = plan(cluster, {"subjects": {name: {"schemas": shuffled}}})["refusals"]
+        assert bool(refusals) == (shuffled[-1] != max(shuffled))
 
 
 @pytest.mark.parametrize(
@@ -133,6 +141,10 @@ def test_after_an_interruption_a_second_run_completes_the_work_and_a_third_chang
         ({"subjects": {"old": {"schemas": "id.avsc"}}}, "not BACKWARD compatible", 1),
         ({"subjects": {"old": {"compatibility": "FULL", "schemas": "id.avsc"}}}, "not FULL compatible", 1),
         ({"subjects": {"old": {"schemas": ["id.avsc", "empty.avsc"]}}}, "would become the latest", 1),
+        ({"subjects": {"z": {"compatibility": "NONE", "schemas": ["id.avsc", "empty.avsc", "id.avsc"]}}}, "again", 1),
+        ({"subjects": {"__GLOBAL": {"compatibility": "FULL"}}}, "the name is reserved", 2),
+        ({"subjects": {":.dev:": {"schemas": "id.avsc"}}}, "cannot hold schemas", 2),
+        ({"subjects": {":.:z": {"schemas": "id.avsc"}}}, "write 'z'", 2),
     ],
 )
 def test_a_mistake_anywhere_in_the_file_changes_nothing(cluster, tmp_path, mistake, words, exit_code):
@@ -155,11 +167,36 @@ def test_a_subject_whose_mode_forbids_a_step_changes_nothing(cluster, tmp_path, 
     assert plan(cluster, {"topics": {"unlocked": None}})["steps"]
 
 
+def test_a_registration_without_the_declared_effect_is_no_success(cluster, tmp_path):
+    """The registry takes the last schema for the first one, and adds no version."""
+    for name, text in {"a": avro(), "b": avro(ID), "c": f" {avro()}"}.items():
+        (tmp_path / f"{name}.avsc").write_text(text)
+    file = {"subjects": {"respelt": {"compatibility": "NONE", "schemas": ["a.avsc", "b.avsc", "c.avsc"]}}}
+    assert "has c.avsc as version 1" in blumfeld(cluster, "apply f.yaml", file, 1).output
+
+
+def test_a_queue_that_the_user_cannot_list_counts_as_existing(cluster, tmp_path):
+    service = {"acls": {"allow": "alter-configs", "group": "hidden"}, "password": {"variable": "PASSWORD"}}
+    blumfeld(cluster, "apply f.yaml", {"services": {"deployer": service}})
+    file = {"queues": {"hidden": {"configs": {"errors.deadletterqueue.topic.name": ""}}}}
+    assert [each["confirm"] for each in plan(cluster, file)["steps"]] == [None]
+    login = {"sasl.username": "deployer", "sasl.password": "a password"}
+    target = replace(cluster._target(), settings={**cluster._target().settings, **login})
+
+    async def make_plan():
+        async with Applier(target.config()) as admin:
+            return await admin.make_plan(read_declaration(tmp_path / "f.yaml"), None)
+
+    [step] = asyncio.run(make_plan()).steps
+    assert step.risk.name == "hidden/errors.deadletterqueue.topic.name="
+
+
 def test_the_first_acl_of_a_topic_that_is_open_to_all_users_needs_a_confirmation():
     with local_cluster(1, secure=True, settings={"allow.everyone.if.no.acl.found": "true"}) as running:
         refused = blumfeld(running, "apply f.yaml", "services: {a: {read: t}}", 1).output
         assert "add --confirm a/restrict:topic:t" in refused
         blumfeld(running, "apply f.yaml --confirm a/restrict:topic:t")
+        assert "all users can use" in blumfeld(running, "apply f.yaml", "services: {a: }", 1).output
 
 
 def test_an_export_names_what_it_leaves_out_and_apply_takes_the_rest(cluster):

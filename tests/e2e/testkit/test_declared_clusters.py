@@ -20,7 +20,7 @@ subjects:
 """
 TESTS = """
 import pytest
-from blumfeld import AclFilter, KafkaError
+from blumfeld import AclFilter, KafkaError, NewScramCredential, ScramMechanism
 from blumfeld.sync import Admin, Producer
 
 pytestmark = pytest.mark.blumfeld(nodes=1, secure=True)
@@ -38,6 +38,9 @@ def test_each_test_finds_the_declared_state(blumfeld_clean, turn):
     with Admin(blumfeld_clean.administrator.settings) as admin:
         admin.create_partitions("orders", 3)
         admin.delete_acls([AclFilter(principal="User:shop")])
+        for mechanism in ScramMechanism:
+            changed = NewScramCredential(user="shop", password="another", mechanism=mechanism)
+            assert admin.alter_user_scram_credentials([changed]) == {"shop": None}
 
 def test_an_unknown_service_is_named(blumfeld_cluster):
     with pytest.raises(Exception, match="no service 'shp'.*shop"):

@@ -48,6 +48,10 @@ def acl_risks(wanted, found, **security):
         ("errors.deadletterqueue.group.enable", "true", "false"),
         ("errors.deadletterqueue.copy.record.enable", "true", "false"),
         ("share.delivery.count.limit", "5", "2"),
+        ("share.record.lock.duration.ms", "30000", "15000"),
+        ("share.renew.acknowledge.enable", "true", "false"),
+        ("blumfeld.share.retry.delay.ms", "500", "0"),
+        ("blumfeld.share.retry.delay.max.ms", "60000", "1"),
     ],
 )
 def test_only_the_change_towards_loss_needs_a_confirmation(place, key, safer, riskier):
@@ -83,6 +87,19 @@ def test_taking_a_permission_away_needs_a_confirmation():
     assert acl_risks(READING | denying, READING) == ["a/deny:topic:t"]
     assert acl_risks(denying, grant_entries("*", "read", "*")) == ["a/deny:topic:t"]
     assert acl_risks(denying, grant_entries("b", "read", "t")) == [None]
+
+
+def test_the_confirmation_of_one_removal_confirms_no_other():
+    writing = frozenset(grant_entries("a", "write", "t"))
+    denying = frozenset(replace(each, permission=Permission.DENY) for each in READING)
+    assert acl_risks(READING, READING | writing) == ["a/remove:topic:t/keep=read,describe"]
+    assert acl_risks(writing, READING | writing) == ["a/remove:topic:t/keep=write,create,describe"]
+    assert acl_risks(READING, READING | denying) == ["a/remove-deny:topic:t"]
+
+
+def test_a_removal_keeps_its_confirmation_after_an_interruption():
+    writing = frozenset(grant_entries("a", "write", "t"))
+    assert acl_risks(READING, READING | {min(writing)}) == acl_risks(READING, READING | writing)
 
 
 def test_the_first_entry_of_a_resource_needs_a_confirmation_if_all_users_may_use_it_until_then():
