@@ -21,6 +21,12 @@ def test_a_container_that_gains_an_element_in_each_round_is_named():
     assert [each.subject for each in container_trends(censuses) if each.is_growing] == ["broker-1 Notes._unwritten"]
 
 
+@pytest.mark.parametrize(("start", "is_growing"), [(1000, False), (10_000, True)])
+def test_a_container_with_a_known_limit_may_grow_up_to_it(start, is_growing):
+    [trend] = container_trends([{"broker-1 MetadataImage.removed_topic_ids": start + 150 * each} for each in range(15)])
+    assert trend.is_growing == is_growing
+
+
 def test_growth_is_found_below_periodic_cleanups():
     assert growing(DESCRIPTORS, lambda index: 100 + index / 4 + 10 * (index % 20)) == ["leaky"]
 

@@ -22,6 +22,8 @@ TOLERANCES = {
     SERIES: (0.05, 10),
     PROCESSOR: (0.15, 2),
 }
+#: These containers fill up so slowly that they outlast any warm-up. docs/limits.md has their limits.
+LIMITS = {"MetadataImage.removed_topic_ids": 10_000, "Proxy.topic_names": 100_000}
 #: The first half of the rounds is the warm-up, and each third of the rest needs several.
 ROUNDS_MIN = 18
 
@@ -39,6 +41,8 @@ class Trend(NamedTuple):
     def is_growing(self) -> bool:
         """A single step, as when a pool gets another thread, is no growth: both halves must have a part in the rise."""
         first, _, last = self.levels
+        if last <= LIMITS.get(self.subject.partition(" ")[2], -1):
+            return False
         fraction, amount = TOLERANCES[self.quantity]
         tolerance = max(fraction * first, amount)
         return last - first > tolerance and all(b - a > tolerance / 4 for a, b in pairwise(self.levels))
