@@ -112,19 +112,23 @@ def test_the_check_passes_before_the_installation_and_its_secrets_as_argo_cd_run
     release.kubectl("wait", "--for=condition=complete", "job/blumfeld-check", "--timeout=2m")
 
 
+def issue_certificate(release, directory):
+    """Put a new certificate into the secret `tls`, and return it. The first call creates the CA in `directory`."""
+    services = ("blumfeld", "*.blumfeld", "*.blumfeld-controller", "blumfeld-registry")
+    names = ",".join(f"DNS:{each}.{release.namespace}.svc" for each in services)
+    new_key = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90"
+    if not (directory / "ca.crt").exists():
+        shell(f"cd {directory}; {new_key} -subj /CN=ca -keyout ca.key -out ca.crt -addext keyUsage=keyCertSign")
+    shell(
+        f"cd {directory}; {new_key} -subj /CN=node -CA ca.crt -CAkey ca.key -keyout tls.key -out tls.crt"
+        f" -addext basicConstraints=CA:FALSE -addext 'subjectAltName={names}'"
+    )
+    release.secret("tls", {name: (directory / name).read_text() for name in ("ca.crt", "tls.crt", "tls.key")})
+    return (directory / "tls.crt").read_text()
+
+
 def test_a_secured_cluster_with_its_own_controllers_serves_all_its_parts(release, tmp_path):
     domain = f"{release.namespace}.svc"
-    names = [f"{each}.{domain}" for each in ("blumfeld", "*.blumfeld", "*.blumfeld-controller", "blumfeld-registry")]
-    new_key = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90"
-    shell(f"cd {tmp_path}; {new_key} -subj /CN=ca -keyout ca.key -out ca.crt -addext keyUsage=keyCertSign")
-
-    def issue_certificate():
-        shell(
-            f"cd {tmp_path}; {new_key} -subj /CN=node -CA ca.crt -CAkey ca.key -keyout tls.key -out tls.crt"
-            f" -addext basicConstraints=CA:FALSE -addext 'subjectAltName=DNS:{',DNS:'.join(names)}'"
-        )
-        release.secret("tls", {name: (tmp_path / name).read_text() for name in ("ca.crt", "tls.crt", "tls.key")})
-        return (tmp_path / "tls.crt").read_text()
 
     def get(url, authorization=""):
         tls = urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=tmp_path / "ca.crt"))
@@ -135,7 +139,7 @@ def test_a_secured_cluster_with_its_own_controllers_serves_all_its_parts(release
     def login(user, password):
         return "-X", "sasl.jaas.config=", "-X", f"sasl.username={user}", "-X", f"sasl.password={password}"
 
-    issue_certificate()
+    issue_certificate(release, tmp_path)
     release.secret("users", PASSWORDS)
     release.secret("console", {"token": "a-token-for-the-console"})
     release.secret("more", {"KAFKA_NUM_PARTITIONS": "7"})
@@ -167,7 +171,7 @@ def test_a_secured_cluster_with_its_own_controllers_serves_all_its_parts(release
     for pod in ("blumfeld-0", "blumfeld-controller-900"):
         assert "blumfeld_node_ready 1" in get(f"http://{release.address(pod)}:9404/metrics")
 
-    renewed, broker = issue_certificate(), (release.address("blumfeld-1"), 9092)
+    renewed, broker = issue_certificate(release, tmp_path), (release.address("blumfeld-1"), 9092)
     wait_for(lambda: ssl.get_server_certificate(broker) == renewed or None, "the new certificate", 120)
 
     assert release.upgrade(controllers={"dedicated": False}, check=False).returncode
@@ -177,7 +181,7 @@ def test_a_secured_cluster_with_its_own_controllers_serves_all_its_parts(release
     assert "kept" in release.records("orders")
 
 
-def test_the_last_job_applies_a_file_and_only_its_confirmed_risks(release):
+def test_the_last_job_applies_a_file_and_only_its_confirmed_risks(release, tmp_path):
     def declare(partitions):
         content = {
             "topics": {"orders": {"partitions": partitions}},
@@ -189,11 +193,13 @@ def test_the_last_job_applies_a_file_and_only_its_confirmed_risks(release):
         release.kubectl("apply", "-f", "-", text=json.dumps(config_map))
 
     release.secret("users", PASSWORDS)
+    issue_certificate(release, tmp_path)
     release.secret("passwords", {"SHOP_PASSWORD": "tea"})
     declare(partitions=1)
     applying = {"configMap": "declared", "existingSecret": "passwords"}
     one_node = {"brokers": {"count": 1}, "controllers": {"count": 1}}
-    release.upgrade(**one_node, auth={"existingSecret": "users"}, registry={"enabled": True}, apply=applying)
+    secrets = {"tls": {"existingSecret": "tls"}, "auth": {"existingSecret": "users"}}
+    release.upgrade(**one_node, **secrets, registry={"enabled": True}, apply=applying)
     assert "register order.avsc" in release.log("blumfeld-finish")
     as_shop = "-X sasl.mechanism=SCRAM-SHA-512 -X sasl.jaas.config= -X sasl.username=shop -X sasl.password=tea"
     release.run(f"produce orders {as_shop}", text="kept\n")
