@@ -16,6 +16,8 @@ from client.consumer.progress import Progress
 from client.consumer.ready_records import ReadyRecords
 from client.consumer.rebalances import Rebalances
 from client.consumer.run import worker as runner
+from client.consumer.run.batch_scheduler import BatchScheduler
+from client.consumer.run.batches import Stretch
 from client.consumer.run.dead_letters import DeadLetters
 from client.consumer.run.record_scheduler import RecordScheduler
 from client.consumer.run.scheduler import Scheduler
@@ -105,6 +107,8 @@ FAULTS = {
             "del self.running[job]",
             "del self.running[job]; job.lane = self._advance(job.lane)",
         ),
+        Fault("a batch commits its whole poll", Stretch.finish, "accept_before(records[index].offset)", "accept()"),
+        Fault("a batch overtakes a failed record", BatchScheduler._take, "if self._parked:", "if False:"),
         Fault("a revocation keeps queued records", Scheduler.revoke, "self._drop(revoked)", "pass"),
         Fault("a failure lets the key continue", runner.Worker._fail, "self._scheduler.stop()", "pass"),
         Fault("a dropped record is acknowledged", runner.Worker._finish, "is_done and ", ""),

@@ -1,4 +1,4 @@
-"""The members of a group that call `run`. Handlers fail, are slow and are cancelled; members stop and are killed.
+"""The members of a group that call `run` or `run_batches`. Handlers fail, are slow and are cancelled; members die.
 
 The model sees only the handlers, the committed offsets and the dead-letter topic. A record is settled once a handler
 has returned for it, or the dead-letter topic has it. No commit passes an unsettled record, and no handler starts before
@@ -53,6 +53,8 @@ class Member:
         self.consumer = self.site.client(Consumer, arguments={"value_deserializer": self.deserialize}, **settings)
         #: The task of each running handler, and what it must not share with another.
         self.running = {}
+        #: None for `run`.
+        self.batch_size = self.rng.choice((None, None, None, 4, 500))
 
     def deserialize(self, value):
         if self.group.is_poison(value, remainder=0):
@@ -60,24 +62,27 @@ class Member:
             raise ValueError("not a number")
         return int(value)
 
-    async def handle(self, record):
-        group, site, value = self.group, self.site, b"%d" % record.value
-        lane = {"key": record.key, "partition": record.partition, "none": None}[self.options["order"]]
+    async def handle(self, given):
+        group, site, records = self.group, self.site, given if self.batch_size else [given]
+        record, values = records[0], [b"%d" % each.value for each in records]
+        lanes = {"key": record.key, "partition": record.partition, "none": None}
+        lane = "batch" if self.batch_size else lanes[self.options["order"]]
         assert_now(site, lane is None or lane not in self.running.values(), "two handlers of one key overlap")
         assert_now(site, len(self.running) < self.options["concurrency"], "too many handlers run")
         assert_now(site, not self.consumer.is_stopped, "a handler starts after a stop")
-        assert_now(site, not record.is_revoked, "a handler starts after a revocation")
-        group.on_start(record, value)
+        assert_now(site, self.batch_size or not record.is_revoked, "a handler starts after a revocation")
+        for index, each in enumerate(records):
+            group.on_start(each, values[index], values[:index])
         self.running[task := asyncio.current_task()] = lane
         try:
             if site.chance(0.8):
                 is_slow = record.key == _KEYS[1] and site.chance(0.3)
                 await asyncio.sleep(self.rng.choice((2, 7) if is_slow else (0, 0.01, 0.1)))
-            if group.is_poison(value, remainder=1) or site.chance(0.08):
+            if any(group.is_poison(value, remainder=1) for value in values) or site.chance(0.08):
                 raise WorkFailed
-            group.handled.add(value)
+            group.handled.update(values)
         except BaseException:
-            group.failures[value] += 1
+            group.failures.update(values)
             raise
         finally:
             del self.running[task]
@@ -124,7 +129,11 @@ class Member:
         try:
             if not self.consumer.is_stopped:
                 with suppress(KafkaError, *expected):
-                    await self.consumer.run(self.handle, **self.options)
+                    if self.batch_size:
+                        options = {name: it for name, it in self.options.items() if name != "concurrency"}
+                        await self.consumer.run_batches(self.handle, max_records=self.batch_size, **options)
+                    else:
+                        await self.consumer.run(self.handle, **self.options)
         except RuntimeError as error:
             if not isinstance(error.__cause__, asyncio.CancelledError):
                 raise
@@ -150,13 +159,13 @@ class Group:
         """Without a dead-letter topic, the program is repaired after the storm."""
         return int(value) % 37 == 20 + remainder and (self.site.is_storm or self.options["dead_letter_topic"])
 
-    def on_start(self, record, value):
+    def on_start(self, record, value, earlier_in_batch):
         written, order = self.source.written[record.partition], self.options["order"]
         for earlier, key in written.items() if value in written else ():
             if earlier == value:
                 break
             is_ordered = order == "partition" or (order == "key" and key is not None and key == record.key)
-            if is_ordered and earlier not in self.handled:
+            if is_ordered and earlier not in self.handled and earlier not in earlier_in_batch:
                 claim = self.due[earlier] = "a record has overtaken an earlier one"
                 assert_now(self.site, self.may_be_dead(earlier), claim)
 
