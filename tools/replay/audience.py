@@ -58,8 +58,3 @@ class Readership:
     def _is_ambiguous(self, topic: str) -> bool:
         """Return whether some dead letters of this origin name no group, and several groups may have failed."""
         return "" in self.failed.get(topic, ()) and (self.problem is not None or len(self.readers.get(topic, ())) > 1)
-
-    @property
-    def may_have_twins(self) -> bool:
-        """Whether a record may have dead letters of two groups."""
-        return any(len(groups) > 1 for groups in self.failed.values())

@@ -223,7 +223,7 @@ class Replay:
         self._named: list[str] = []
         self._sender: Sender | None = None
         self._readership = Readership()
-        self._twins = Twins()
+        self._twins = Twins(is_for_all_groups=choice.audience is Audience.ALL_GROUPS)
 
     @property
     def other_readers(self) -> str | None:
@@ -278,6 +278,7 @@ class Replay:
             for item in self._sendable(items):
                 if item.sending.is_return and item.letter is not None:
                     failed.setdefault(item.kind.destination, set()).add(item.letter.reading_group)
+                    self._twins.on_surveyed(item.letter)
             for record in (item.sending.record for item in items) if needed else ():
                 if (key := TopicPartition(record.topic, record.partition)) in needed:
                     needed[key] = max(needed[key], record.offset + 1)
@@ -355,7 +356,7 @@ class Replay:
         ledger = Ledger(self.source)
         async for _ in ledger.load(self._admin, self._readers.ledger, _LEDGER_TIMEOUT_MS, waits=True):
             yield
-        if self._choice.audience is Audience.ALL_GROUPS and self._readership.may_have_twins:
+        if self._twins.may_exist:
             async for _ in self._find_twins(ledger):
                 yield
         self._sender = sender = Sender(producer, ledger, self._limits_bytes, self._on_sent, self._leave_out)
@@ -386,9 +387,7 @@ class Replay:
             yield
         if self._twins:
             letters = count(len(self._twins), "dead letter")
-            self.notes.append(
-                f"a record that failed in several groups is sent once, which saves the copies of {letters}"
-            )
+            self.notes.append(f"a record with several dead letters is sent once, which saves the copies of {letters}")
 
     async def _send_plainly(self, denial: KafkaError, edit: Edit | None) -> AsyncGenerator[None, None]:
         """Send as 0.8.0 did, for users who have only the rights for that. A redrive commits its offsets to a group."""
@@ -570,11 +569,10 @@ class Replay:
             return Outgoing(sending, topic, content.partition if is_kept else None, key, value, content.headers)
         partition = letter.origin.partition if letter.origin.partition in partitions else None
         headers = letter.own_headers(content)
-        if self._choice.audience is Audience.ALL_GROUPS:
-            return Outgoing(sending, topic, partition, key, value, headers, self._twins.of(sending.record))
-        if letter.reading_group and topic not in self._readership.compacted:
+        is_for_all = self._choice.audience is Audience.ALL_GROUPS or topic in self._readership.compacted
+        if letter.reading_group and not is_for_all:
             headers += headers_for_group(letter.reading_group, topic, key, value)
-        return Outgoing(sending, topic, partition, key, value, headers)
+        return Outgoing(sending, topic, partition, key, value, headers, self._twins.of(sending.record))
 
     def _on_sent(self, number: int, last: RecordMetadata) -> None:
         self.sent, self.last_written = self.sent + number, last

@@ -172,6 +172,6 @@ async def application(site, monkeypatch):
         await group.stop()
 
 
-@pytest.mark.parametrize("seed", range(60 if os.environ.get(LEVEL_VARIABLE) == ALL else 12))
+@pytest.mark.parametrize("seed", range(60 if os.environ.get(LEVEL_VARIABLE) == ALL else 15))
 def test_outages_cost_few_dead_letters_show_in_health_and_are_repaired_by_a_replay(seed, monkeypatch):
     Site(seed).run(partial(application, monkeypatch=monkeypatch))

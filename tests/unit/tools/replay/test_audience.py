@@ -58,7 +58,9 @@ class Shop:
                     continue
                 if fails(group, record.value):
                     place = {"partition": 0, "offset": record.offset, "consumer.group": group}
-                    self.give_up(record.value, record.headers, **place)
+                    # After a restart, a group may give a record up again.
+                    for _ in range(2 if record.offset % 3 == 1 else 1):
+                        self.give_up(record.value, record.headers, **place)
                 else:
                     self.handled[group][record.value] += 1
             self._positions[group] = len(records)
