@@ -1,6 +1,7 @@
 """How each command is run. An entry is a function of a `Site`, and of the block in which work is counted."""
 
 import json
+from contextlib import nullcontext
 
 import click
 from click.testing import CliRunner
@@ -8,7 +9,9 @@ from click.testing import CliRunner
 from cli.main import COMMANDS, load_command, main
 from client.admin.admin import NewTopic
 from tests.e2e.growth import sites
-from tests.e2e.growth.sites import SCHEMA, create_groups, create_users, write_records
+from tests.e2e.growth.sites import SCHEMA, create_groups, create_users, running_copy, write_records
+
+_ON_COPY = "--dir=COPY"
 
 
 def all_commands(commands=None):
@@ -20,7 +23,10 @@ def all_commands(commands=None):
 
 
 def _run(site, line, new):
-    """NEW is an unused name, and FILE an unused path. The other capitals stand for `size` names, or for a number."""
+    """NEW is an unused name, and FILE an unused path. The other capitals stand for `size` names, or for a number.
+
+    A line that ends with --dir=COPY runs on a new cluster, and SOURCE is the address of the site's cluster.
+    """
     (schema := site.files / "order.avsc").write_text(SCHEMA)
     lists = {
         "TOPICS": site.topics,
@@ -31,15 +37,17 @@ def _run(site, line, new):
         "NEWS": site.names(new),
         "--topic=TOPICS": [f"--topic={topic}" for topic in site.topics],
         "FILE": [str(site.files / new)],
+        "SOURCE": [site.cluster.bootstrap],
+        _ON_COPY: [f"--dir={site.files / f'{new}-copy'}"],
         "SCHEMA": [str(schema)],
         "SIZE": [str(site.size)],
         "SIZE+1": [str(site.size + 1)],
     }
     words = [each for word in line.split() for each in lists.get(word, [word])]
     lines = "".join(f"{name}:{json.dumps({'id': 1})}\n" for name in site.names("key"))
-    result = CliRunner().invoke(
-        main, [*words, "--dir", str(site.cluster.local.directory)], lines, catch_exceptions=False
-    )
+    if not line.endswith(_ON_COPY):
+        words += ["--dir", str(site.cluster.local.directory)]
+    result = CliRunner().invoke(main, words, lines, catch_exceptions=False)
     return result.exit_code, f"{line}: {result.output[-2000:]}"
 
 
@@ -59,11 +67,12 @@ def command(line, *, before=(), after=(), exit_codes=(0,)):
             else:
                 site.prepare(lambda site, admin: step(site, admin, new))
 
-        run_uncounted(before)
-        with counted:
-            code, output = _run(site, line, new)
-        assert code in exit_codes, output
-        run_uncounted(after)
+        with running_copy(site.files / f"{new}-copy") if line.endswith(_ON_COPY) else nullcontext():
+            run_uncounted(before)
+            with counted:
+                code, output = _run(site, line, new)
+            assert code in exit_codes, output
+            run_uncounted(after)
 
     return line, entry
 
@@ -86,6 +95,7 @@ _TWO_REPLICAS = (
     "replay t-000 --to scratch --send",
     *(f"topic alter {topic} --replicas 2 --yes" for topic in ("_schemas", "_blumfeld_replays")),
 )
+_RESTORE = "restore FILE --dir=COPY"
 _NEW_SUBJECT = "schema register NEW SCHEMA"
 
 ENTRIES = dict(
@@ -168,6 +178,9 @@ ENTRIES = dict(
         command("quota set producer_byte_rate=1000000 --user NEW"),
         command("quota list"),
         command("backup FILE"),
+        command(_RESTORE, before="backup FILE"),
+        command("cluster reset --keep-topics --yes --dir=COPY", before=("backup FILE", _RESTORE)),
+        command("mirror --from SOURCE --switch --dir=COPY"),
         command("salvage list"),
         command(
             "salvage undo NEW",
@@ -191,7 +204,6 @@ LEFT_OUT = {
         *(f"salvage {each}" for each in ("show", "metadata", "aside", "read")),
     ),
     "it sends one request about one node or feature": ("quorum add", "quorum remove", "feature update"),
-    "it needs a cluster of its own": ("mirror", "restore", "cluster reset"),
     "it needs a lost or stopped broker": (
         *(f"cluster {each}" for each in ("remove", "give-up", "give-up-history", "unregister")),
         "salvage records",

@@ -1,4 +1,7 @@
-"""Counts the executed lines of each function of the product, and the bytes of its requests. No time is measured."""
+"""Counts the executed lines of each function of the product, and the bytes of its requests. No time is measured.
+
+A call of a built-in function counts as one line, so a quadratic cost within such calls is not found.
+"""
 
 import sys
 import threading

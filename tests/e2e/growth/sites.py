@@ -146,3 +146,9 @@ def running_site(directory, size):
         site = Site(cluster, size, directory)
         site.prepare(_fill)
         yield site
+
+
+def running_copy(directory):
+    """Return the context of an empty cluster that can take all that a site has."""
+    one_replica = {key: "1" for key in _SETTINGS if key.endswith("replication.factor")}
+    return running_cluster(directory, nodes=1, settings=_SETTINGS | one_replica)
