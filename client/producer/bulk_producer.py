@@ -11,9 +11,6 @@ NumberedRecord = tuple[int, bytes | None, bytes | None, Headers, int | None, int
 
 
 class BulkProducer(Producer):
-    #: The number of records that `append_all` has queued.
-    appended = 0
-
     def append_all(
         self, topic: str, records: Iterable[NumberedRecord], default_partition: int | None, last_headers: Headers
     ) -> Iterator[NumberedRecord]:
@@ -24,7 +21,7 @@ class BulkProducer(Producer):
         """
         assert self._transactions is None, "only `send` checks that a transaction is open"
         append_keyless, batches, now_ms = self._intake.append_keyless, self._plain_batches.get(topic), self._wall_ms()
-        appended = self.appended
+        update_counters = self._sender.open_batches.update_counters
         try:
             for record in records:
                 _, key, value, headers, timestamp_ms, partition = record
@@ -37,14 +34,9 @@ class BulkProducer(Producer):
                         if key is None and partition is None
                         else append_to_open(batches, partition, fields, 0)
                     ) is not None:
-                        appended += 1
                         continue
-                self._count(appended)
+                update_counters()
                 yield record
                 batches, now_ms = self._plain_batches.get(topic), self._wall_ms()
         finally:
-            self._count(appended)
-
-    def _count(self, appended: int) -> None:
-        self.appended = appended
-        self._sender.open_batches.update_counters()
+            update_counters()

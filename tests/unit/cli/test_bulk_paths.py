@@ -1,7 +1,9 @@
 """`produce` and `consume` take shortcuts for whole pieces of input. Their results are those for single records."""
 
+import asyncio
 import json
 import re
+import signal
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -11,6 +13,7 @@ from cli.records.record_format import compile_format
 from cli.records.run_produce import LineFormat
 from client.consumer.record_reader import ConsumerRecord
 from client.producer.partitioner import partition_for_key
+from client.producer.producer import Producer
 from cluster.records.batch import TimestampType
 from tools.files.documents import BadLine, CsvSplitter
 from tools.files.input_records import plain_csv_records, read_records, record_converter
@@ -153,3 +156,14 @@ def test_a_bad_line_within_a_load_is_named_and_the_earlier_ones_are_counted(run,
     result = run("produce", "orders", "-k", ":", given=b"k:v\n" * 3000 + b"v\nk:v\n")
     assert "line 3001 has no ':'" in result.stderr
     assert "3,000 records to orders: 3,000 acknowledged" in result.stderr
+
+
+def test_a_record_whose_send_is_interrupted_after_it_was_queued_is_counted(run, fake, monkeypatch):
+    async def send_and_be_interrupted(*arguments, send=Producer.send, **options):
+        await send(*arguments, **options)
+        signal.raise_signal(signal.SIGINT)
+        await asyncio.Event().wait()
+
+    fake.add_topic("orders", 1)
+    monkeypatch.setattr(Producer, "send", send_and_be_interrupted)
+    assert "interrupted: 1 record to orders: 1 acknowledged" in run("produce", "orders", given=b"a\nb\n").stderr
