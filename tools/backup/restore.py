@@ -460,11 +460,12 @@ def redelivery_notes(groups: Mapping[str, GroupOffsets], ends: Mapping[TopicPart
 
 def in_requests(topics: Sequence[NewTopic]) -> Iterator[list[NewTopic]]:
     some: list[NewTopic] = []
+    partitions = 0
     for topic in topics:
-        partitions = sum(each.partitions for each in (*some, topic))
+        partitions += topic.partitions
         if some and (len(some) == _ITEMS_PER_REQUEST or partitions > _PARTITIONS_PER_REQUEST):
             yield some
-            some = []
+            some, partitions = [], topic.partitions
         some.append(topic)
     if some:
         yield some
