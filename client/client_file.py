@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from client.config import CONSUMER_KEYS, PRODUCER_KEYS, SHARE_CONSUMER_KEYS
 from client.foreign_settings import FOREIGN_ADVICE, FOREIGN_NAMES
 from client.security.settings import ALIASES, canonical_name
-from cluster.config.properties import parse_properties
+from cluster.config.properties import has_form_of_key, parse_properties
 from cluster.config.values import ConfigError
 
 SERVERS_VARIABLE: Final = "KAFKA_BOOTSTRAP_SERVERS"
@@ -90,7 +90,8 @@ def sort_keys(values: Mapping[str, str], *, is_for_tool: bool) -> ClientFile:
         elif key.startswith(SECURITY_PREFIXES):
             problems.append(f"{name} is not a setting of this client, and may matter for security -> remove it")
         else:
-            found.ignored.append(name)
+            # A line of a secret that lacks its continuation is parsed as a key too.
+            found.ignored.append(name if has_form_of_key(name, value) else "a line that is no key")
     if problems:
         raise ConfigError("\n".join(problems))
     return found

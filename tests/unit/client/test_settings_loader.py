@@ -31,6 +31,16 @@ def test_one_file_serves_every_client_and_a_keyword_overrides_it(file, caplog):
     assert ("ignoring client.dns.lookup" in caplog.text, "secret" in repr(settings)) == (True, False)
 
 
+def test_no_message_shows_a_stray_line_or_a_password_in_an_address(file, caplog):
+    load_settings(file(f"{LOGIN}hunter2\nMIIEvQ==\nclient.dns.lookup=x"))
+    assert "a line that is no key, client.dns.lookup" in caplog.text
+    assert not {"hunter2", "MIIEvQ"}.intersection(caplog.text.replace(",", "").split())
+    for servers in ("shop:hunter2@kafka:9092", "hunter2@kafka:9092", "shop:hunter2,x@kafka:9092"):
+        with pytest.raises(ConfigError, match="takes no user or password") as raised:
+            client_config({"bootstrap.servers": servers})
+        assert "hunter2" not in str(raised.value)
+
+
 def test_the_environment_gives_client_keys_and_the_registry_and_other_variables_are_ignored():
     settings = load_settings(
         environment={
