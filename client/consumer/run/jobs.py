@@ -68,3 +68,5 @@ class Failures:
     unexplained: int = 0
     #: Whether there has ever been such an attempt, also before the retries began again.
     was_unexplained: bool = False
+    #: Whether the job is retried without a limit, so that no dead letter will show its failures.
+    is_unlimited: bool = False

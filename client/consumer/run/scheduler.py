@@ -152,7 +152,8 @@ class Scheduler(ABC):
         if job.attempts == 1:
             self._totals.retried_records += len(job.records)
         delay_ms = round(backoff_ms(failures.total, options.backoff_ms, options.backoff_max_ms, chance))
-        least_ms = _UNLIMITED_BACKOFF_MS_MIN if is_held or failure is Failure.OUTAGE else 0
+        failures.is_unlimited = is_held or failure is Failure.OUTAGE
+        least_ms = _UNLIMITED_BACKOFF_MS_MIN if failures.is_unlimited else 0
         due_ms = now_ms + max(least_ms, min(delay_ms, options.backoff_max_ms))
         heappush(self._retries, (due_ms, job.number, is_held, job))
         return AfterFailure.HOLD if is_held else AfterFailure.RETRY

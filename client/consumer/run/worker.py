@@ -420,8 +420,11 @@ class Worker:
         return self._stalls.trouble(self._clock.now_ms(), self._stall_ms, is_retrying=is_retrying, advice=advice)
 
     def _overdue_jobs(self) -> Iterator[tuple[Job, KafkaError]]:
-        now_ms = self._clock.now_ms()
-        for job in self._scheduler.started_by(now_ms - self._config.max_poll_interval_ms):
+        """Other records may succeed meanwhile, for example because they do not need the dependency that is down."""
+        now_ms, interval_ms = self._clock.now_ms(), self._config.max_poll_interval_ms
+        for job in self._scheduler.started_by(now_ms - min(interval_ms, self._stall_ms)):
+            if now_ms - job.started_ms < interval_ms and not (job.failures and job.failures.is_unlimited):
+                continue
             if job.attempts == 1 and job in self._scheduler.running:
                 state, advice = "running", "give its calls a timeout, or raise max.poll.interval.ms"
             else:

@@ -8,7 +8,6 @@ from itertools import product
 import pytest
 
 from client import Consumer, ErrorCode, KafkaError, Producer, RebalanceListener
-from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.levels import ALL, LEVEL_VARIABLE
 from tests.sim.applications.site import GROUP, Site
 from tests.sim.applications.watched import FAULTS, INPUTS, PROGRAMS, watched
@@ -191,8 +190,8 @@ def test_a_missing_topic_and_a_partition_without_a_leader_are_trouble():
     Site(1).run(application)
 
 
-@known_fault
-def test_a_coordinator_that_goes_silent_during_a_join_is_trouble():
+@pytest.mark.parametrize("is_towards_broker", [True, False])
+def test_a_coordinator_that_goes_silent_during_a_join_is_trouble(is_towards_broker):
     troubles = []
 
     async def application(site):
@@ -203,11 +202,13 @@ def test_a_coordinator_that_goes_silent_during_a_join_is_trouble():
             while not slow.assignment:
                 await slow.poll(100)
             consumer.subscribe("in")
-            await consumer.poll(2000)
-            site.world.network.cut("model", site.world.machines[1].name)
             await consumer.poll(20_000)
             troubles.append(consumer.trouble)
-            site.world.network.heal("model", site.world.machines[1].name)
+            link = ("model", site.world.machines[1].name)[:: 1 if is_towards_broker else -1]
+            site.world.network.cut(*link)
+            await consumer.poll(20_000)
+            troubles.append(consumer.trouble)
+            site.world.network.heal(*link)
 
     Site(1).run(application)
-    assert troubles != [None], KNOWN_FAULT
+    assert [each is not None for each in troubles] == [False, True]

@@ -148,8 +148,10 @@ def test_repeated_seeks_back_do_not_collect_a_window_each():
     for position in (400, 300, 200, 100):
         rooms.append(acknowledgements.room(A, position))
         acknowledgements.track(
-            ConsumerRecord(*A, position + each, *[None] * (len(ConsumerRecord._fields) - 3))
-            for each in range(rooms[-1])
+            [
+                ConsumerRecord(*A, position + each, *[None] * (len(ConsumerRecord._fields) - 3))
+                for each in range(rooms[-1])
+            ]
         )
     assert rooms == [10, 10, 1, 1]
 

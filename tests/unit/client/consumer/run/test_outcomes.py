@@ -157,6 +157,29 @@ def test_a_known_outage_is_trouble_and_makes_no_dead_letter(in_shop, outage, reg
     in_shop(scenario)
 
 
+def test_an_outage_is_trouble_although_other_records_succeed_without_the_dependency(in_shop):
+    async def scenario(shop):
+        async def troubles_beside_successes(time_s):
+            seen = set()
+            for _ in range(time_s):
+                shop.write(2)
+                seen |= await shop.troubles(1)
+            return seen
+
+        shop.bad_error = RetryLater
+        shop.write(1, key=b"needs the database", is_bad=True)
+        async with shop.working():
+            await asyncio.sleep(1)
+            assert await troubles_beside_successes(25) == {False}
+            await troubles_beside_successes(7)
+            assert (await troubles_beside_successes(10), len(shop.handled) > 60) == ({True}, True)
+            shop.bad.clear()
+            await asyncio.sleep(11)
+            assert (shop.dead, shop.is_settled) == ([], True)
+
+    in_shop(scenario)
+
+
 def test_waiting_uses_up_no_retries_and_is_no_busy_loop(in_shop):
     async def scenario(shop):
         shop.outage, shop.before_s = RetryLater, 0
