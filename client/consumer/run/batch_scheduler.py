@@ -83,7 +83,9 @@ class BatchScheduler(Scheduler):
         while not self.running and self.ready_count:
             if (batch := self._take()).parts:
                 batch.turn = self._next_turn = self._next_turn + 1
-                if not batch.attempts:
+                if batch.attempts:
+                    batch.retried_ms = now_ms
+                else:
                     batch.started_ms, batch.number = now_ms, batch.turn
                 batch.attempts += 1
                 self.running[batch] = None

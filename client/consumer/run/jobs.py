@@ -18,6 +18,7 @@ class Job:
         "lane",
         "number",
         "partition",
+        "retried_ms",
         "size_bytes",
         "started_ms",
         "turn",
@@ -25,6 +26,8 @@ class Job:
 
     #: When the first attempt has started.
     started_ms: int
+    #: When the latest retry has started.
+    retried_ms: int
     #: The place of the latest attempt among the attempts of all jobs.
     turn: int
 
@@ -70,3 +73,6 @@ class Failures:
     was_unexplained: bool = False
     #: Whether the job is retried without a limit, so that no dead letter will show its failures.
     is_unlimited: bool = False
+    #: The scheduler's number of recoveries at the first failure, and whether the job has failed after a further one.
+    recoveries: int = 0
+    has_outlasted_recovery: bool = False

@@ -64,7 +64,9 @@ class RecordScheduler(Scheduler):
         if not self._ready or len(self.running) >= self._options.concurrency:
             return None
         job = heappop(self._ready)[1]
-        if not job.attempts:
+        if job.attempts:
+            job.retried_ms = now_ms
+        else:
             job.started_ms = now_ms
         job.attempts += 1
         job.turn = self._next_turn = self._next_turn + 1

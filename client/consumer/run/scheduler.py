@@ -45,6 +45,8 @@ class Scheduler(ABC):
         self._totals = totals
         self._limit = DeadLetterLimit(options.dead_letters_in_a_row, totals)
         self._next_turn = 0
+        #: How many jobs have succeeded that were retried without a limit.
+        self._recoveries = 0
         #: A heap, by the time of the retry. Each entry also says whether the job is held.
         self._retries: list[tuple[int, int, bool, Job]] = []
         #: Ordered sets: of at most `concurrency` jobs, and of the jobs that have failed and not ended.
@@ -104,6 +106,13 @@ class Scheduler(ABC):
         """Return the jobs that had started by then, and have not ended. Any thread may call it."""
         return [job for job in self.running.copy() | self.failing.copy() if job.started_ms <= time_ms]
 
+    def is_recovering(self, job: Job, time_ms: int) -> bool:
+        """Whether the job's outage seems over, unless a running retry had started by then. Any thread may call it."""
+        failures = job.failures
+        if failures is None or failures.has_outlasted_recovery or failures.recoveries == self._recoveries:
+            return False
+        return job not in self.running or job.attempts == 1 or job.retried_ms > time_ms
+
     # Outcomes.
 
     @property
@@ -113,6 +122,8 @@ class Scheduler(ABC):
     def on_succeeded(self, job: Job) -> bool:
         """Return whether `next_due_ms` may have changed."""
         self.finish(job, is_done=True)
+        if job.failures is not None and job.failures.is_unlimited:
+            self._recoveries += 1
         if (self.failing or self._totals.dead_letters_in_a_row) and self._limit.on_success(job):
             # An attempt that is in flight, or that meets a dependency that is only starting, must not be the last.
             for each in self.failing:
@@ -130,9 +141,10 @@ class Scheduler(ABC):
 
     def on_failed(self, job: Job, failure: Failure, now_ms: int, chance: float) -> AfterFailure:
         """`chance` is a random number in [0, 1), for the jitter of the backoff."""
-        options, failures = self._options, job.failures or Failures()
+        options, failures = self._options, job.failures or Failures(recoveries=self._recoveries)
         job.failures, self.failing[job] = failures, None
         failures.total += 1
+        failures.has_outlasted_recovery = failures.recoveries < self._recoveries
         is_held = False
         if failure is Failure.UNEXPLAINED:
             failures.unexplained += 1

@@ -166,7 +166,11 @@ class Worker:
         self._loop.call_soon(self._on_jobs_dropped)
 
     def has_records_in_flight(self, partitions: Collection[TopicPartition]) -> bool:
-        return not self.has_ended and any(job.is_in(partitions) for job in self._scheduler.running)
+        """A rebalance asks this while it waits. No poll ends meanwhile, so nothing else would check for a stall."""
+        has_records = not self.has_ended and any(job.is_in(partitions) for job in self._scheduler.running)
+        if has_records and not self._scheduler.is_stopped:
+            self._stalls.on_checked(self._clock.now_ms(), is_waiting=True)
+        return has_records
 
     def on_given_up(self, partitions: Collection[TopicPartition]) -> None:
         for job in () if self.has_ended else self._scheduler.running:
@@ -424,6 +428,8 @@ class Worker:
         now_ms, interval_ms = self._clock.now_ms(), self._config.max_poll_interval_ms
         for job in self._scheduler.started_by(now_ms - min(interval_ms, self._stall_ms)):
             if now_ms - job.started_ms < interval_ms and not (job.failures and job.failures.is_unlimited):
+                continue
+            if self._scheduler.is_recovering(job, now_ms - interval_ms):
                 continue
             if job.attempts == 1 and job in self._scheduler.running:
                 state, advice = "running", "give its calls a timeout, or raise max.poll.interval.ms"

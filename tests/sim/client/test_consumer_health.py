@@ -212,3 +212,34 @@ def test_a_coordinator_that_goes_silent_during_a_join_is_trouble(is_towards_brok
 
     Site(1).run(application)
     assert [each is not None for each in troubles] == [False, True]
+
+
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_a_rebalance_that_waits_for_a_handler_that_hangs_is_trouble_after_stall_ms(protocol):
+    async def application(site):
+        async def handle(record):
+            await (released.wait() if record.key == b"hangs" else asyncio.sleep(20))
+
+        site.start_cluster(1)
+        await site.create("in", 2)
+        released = asyncio.Event()
+        async with site.client(Producer) as producer:
+            for partition, key in product((0, 1), (b"hangs", None)):
+                await producer.send("in", b"", key=key, partition=partition)
+        async with member(site, protocol) as consumer, member(site, protocol) as other:
+            consumer.subscribe("in")
+            task = asyncio.create_task(consumer.run(handle, order="none"))
+            await site.until(lambda: consumer.assignment, "no assignment")
+            await asyncio.sleep(2)
+            other.subscribe("in")
+            await other.poll(60_000)
+            troubles.append(consumer.trouble)
+            released.set()
+            await other.poll(15_000)
+            troubles.append(consumer.trouble)
+            consumer.stop()
+            await task
+
+    troubles = []
+    Site(1).run(application)
+    assert [each is not None for each in troubles] == [True, False]

@@ -8,7 +8,9 @@ import pytest
 
 from client import BadRecord, RetryLater, SchemaRegistryError
 from client.replay_headers import headers_for_group
+from cluster.errors import ErrorCode
 from cluster.records.record import NewRecord, build_batch
+from cluster.wire.messages.groups import SYNC_GROUP, SyncGroupResponse
 from tests.unit.client.consumer.rig import A, B
 from tests.unit.client.consumer.run.rig import QUIET, new_consumer, run, until
 
@@ -178,6 +180,43 @@ def test_an_outage_is_trouble_although_other_records_succeed_without_the_depende
             assert (shop.dead, shop.is_settled) == ([], True)
 
     in_shop(scenario)
+
+
+@pytest.mark.parametrize("interval_ms", [300_000, 35_000])
+@pytest.mark.parametrize("outage", [RetryLater, OSError])
+def test_working_off_the_records_that_have_failed_in_a_long_outage_is_no_trouble(outage, interval_ms):
+    async def scenario(fake):
+        shop = Shop(fake, "run")
+        shop.outage, shop.after_s = outage, 1
+        shop.write(100)
+        async with shop.working({"max_poll_interval_ms": interval_ms}, concurrency=2):
+            await asyncio.sleep(40)
+            shop.outage = None
+            await until(lambda: shop.handled)
+            assert (await shop.troubles(55), shop.is_settled) == ({False}, True)
+
+    run(scenario)
+
+
+@pytest.mark.parametrize("hangs", [False, True])
+def test_a_record_that_stays_unfinished_after_an_outage_is_trouble_again(hangs):
+    async def scenario(fake):
+        async def handle(record):
+            if hangs and record.value == 0 and shop.outage is None:
+                await asyncio.sleep(100)
+            await Shop.handle(shop, record)
+
+        shop = Shop(fake, "run")
+        shop.handle, shop.outage, shop.bad_error = handle, RetryLater, RetryLater
+        shop.write(1, is_bad=True), shop.write(9)
+        async with shop.working({"max_poll_interval_ms": 50_000}):
+            await asyncio.sleep(40)
+            shop.outage = None
+            for second in range(70):
+                shop.write(1)
+                assert await shop.troubles(1) == {True} or second < (60 if hangs else 21)
+
+    run(scenario)
 
 
 def test_waiting_uses_up_no_retries_and_is_no_busy_loop(in_shop):
@@ -514,3 +553,22 @@ def test_a_record_that_was_replayed_for_another_group_is_committed_and_not_handl
         assert shop.fake.groups.groups["billing"].committed[A] == (6, "")
 
     in_shop(scenario)
+
+
+def test_a_coordinator_that_accepts_each_join_and_cannot_store_the_assignment_is_trouble():
+    async def scenario(fake):
+        shop, sync = Shop(fake, "run"), fake.groups.handlers[SYNC_GROUP]
+        fake.groups.handlers[SYNC_GROUP] = lambda *_: SyncGroupResponse(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE)
+        async with new_consumer(fake, retry_backoff_ms=100, retry_backoff_max_ms=1000, **QUIET) as shop.consumer:
+            shop.consumer.subscribe("orders")
+            task = asyncio.create_task(shop.consumer.run(shop.handle))
+            assert await shop.troubles(4) == {False}
+            await asyncio.sleep(2)
+            assert await shop.troubles(5) == {True}
+            fake.groups.handlers[SYNC_GROUP] = sync
+            await asyncio.sleep(2)
+            assert shop.is_settled
+            shop.consumer.stop()
+            await task
+
+    run(scenario)
