@@ -9,8 +9,9 @@ A success clears only a suspect that has already failed, because an outage may b
 It clears only one, because a dependency may come back for a moment.
 """
 
+from collections.abc import Iterable
 from heapq import heappop, heappush
-from itertools import islice
+from itertools import chain, islice
 
 from client.consumer.run.jobs import Job
 from client.consumer.run.totals import RunTotals
@@ -41,11 +42,11 @@ class DeadLetterLimit:
         self._failing.pop(job, None)
         self._suspects.discard(job)
 
-    def may_give_up(self, job: Job) -> bool:
+    def may_give_up(self, job: Job, running: Iterable[Job]) -> bool:
         """Decide for a job whose retries are used up, and count its dead letter."""
         room = self._letters_max - self._totals.dead_letters_in_a_row
         is_outage = len(self._suspects) > room
-        if is_outage and not self._is_among_oldest(job, room):
+        if is_outage and not self._is_among_oldest(job, room, running):
             self.is_holding = True
             return False
         if is_outage or job in self._suspects:
@@ -54,9 +55,11 @@ class DeadLetterLimit:
         self.on_ended(job)
         return True
 
-    def _is_among_oldest(self, job: Job, count: int) -> bool:
+    def _is_among_oldest(self, job: Job, count: int, running: Iterable[Job]) -> bool:
         """Only the oldest records let commits advance, and make room in a full window for records that may succeed."""
-        older = (each for each in self._failing if each.number < job.number)
+        # A first attempt may still fail, and its record must then not find the limit used up by later ones.
+        undecided = chain(self._failing, (each for each in running if each.failures is None))
+        older = (each for each in undecided if each.number < job.number)
         return count > 0 and next(islice(older, count - 1, None), None) is None
 
     def on_success(self, job: Job) -> bool:

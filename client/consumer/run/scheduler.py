@@ -152,7 +152,7 @@ class Scheduler(ABC):
                 failures.was_unexplained = True
                 self._limit.on_first_failure(job)
             if failures.unexplained > options.retries and not job.is_revoked:
-                if options.dead_letter_topic is None or self._limit.may_give_up(job):
+                if options.dead_letter_topic is None or self._limit.may_give_up(job, self.running):
                     return AfterFailure.GIVE_UP
                 is_held = True
         elif failure is Failure.BAD_RECORD and not job.is_revoked:

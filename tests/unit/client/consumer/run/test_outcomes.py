@@ -372,7 +372,8 @@ def test_the_bad_records_of_a_backlog_also_become_dead_letters_if_handlers_end_i
     run(scenario)
 
 
-def test_bad_records_that_fail_after_all_good_ones_of_a_full_window_do_not_stop_its_partition():
+@pytest.mark.parametrize("seed", [0, 20])
+def test_bad_records_that_fail_after_all_good_ones_of_a_full_window_do_not_stop_its_partition(seed):
     async def scenario(fake):
         async def handle(record):
             if record.value in shop.bad:
@@ -385,7 +386,8 @@ def test_bad_records_that_fail_after_all_good_ones_of_a_full_window_do_not_stop_
         for number in range(40):
             shop.write(1, key=b"bad %d" % number, is_bad=True), shop.write(1, key=b"good")
         shop.write(200, key=b"good")
-        async with shop.working({"acknowledgement_window_records": 100}):
+        async with shop.working({"acknowledgement_window_records": 100}) as consumer:
+            consumer._cluster.rng.random = Random(seed).random
             await asyncio.sleep(60)
             assert (shop.dead, shop.is_settled) == (sorted(shop.bad), True)
 
