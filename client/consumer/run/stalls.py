@@ -7,6 +7,8 @@ from client.errors import timed_out
 from client.network.outage import GRACE_MS
 from cluster.errors import KafkaError
 
+#: The time between two calls of `on_checked` during a run.
+CHECK_MS: Final = 500
 #: Given-up records without a success stay trouble for so long, to show an outage between the records of a slow topic.
 _AFTER_GIVING_UP_MS: Final = 15_000
 
@@ -33,12 +35,18 @@ class Stalls:
         self._failing: _Failing | None = None
         #: Since when records have been waiting, and the number of handled records at that time.
         self._waiting: tuple[int, int] | None = None
+        #: None between runs.
+        self._checked_ms: int | None = None
 
     def on_checked(self, now_ms: int, *, is_waiting: bool) -> None:
+        self._checked_ms = now_ms
         if not is_waiting:
             self._waiting = None
         elif self._waiting is None or self._waiting[1] != self.totals.handled_records:
             self._waiting = now_ms, self.totals.handled_records
+
+    def on_run_ended(self) -> None:
+        self._waiting = self._checked_ms = None
 
     def on_failure(self, now_ms: int, error: str, *, is_given_up: bool) -> None:
         handled_records = self.totals.handled_records
@@ -60,4 +68,7 @@ class Stalls:
         if waiting is not None and waiting[1] == totals.handled_records and now_ms - waiting[0] >= stall_ms:
             reason = f"records are waiting, and none has succeeded for {(now_ms - waiting[0]) // 1000} s"
             return timed_out("", reason, "look for a call that hangs; if handlers need more time, raise stall_ms")
+        if (checked_ms := self._checked_ms) is not None and now_ms - checked_ms >= CHECK_MS + stall_ms:
+            reason = f"the event loop has been blocked for {(now_ms - checked_ms) // 1000} s"
+            return timed_out("", reason, "look for a blocking call in a coroutine, or use blumfeld.sync.Consumer")
         return None

@@ -22,10 +22,11 @@ from client.consumer.run.options import RunOptions
 from client.consumer.run.outcomes import Failure, failure_of
 from client.consumer.run.record_scheduler import RecordScheduler
 from client.consumer.run.scheduler import AfterFailure, Scheduler
-from client.consumer.run.stalls import Stalls
+from client.consumer.run.stalls import CHECK_MS, Stalls
 from client.errors import timed_out
 from client.network.client import Cluster
 from client.network.problem_log import log
+from client.offsets import OffsetAndMetadata
 from client.replay_headers import is_for_other_group
 from client.wording import count, describe_exception
 from cluster.errors import KafkaError
@@ -40,7 +41,6 @@ _POLL_MS: Final = 1000
 _BACKLOG_MS: Final = 20
 #: For batches, a poll takes the records of so many, because it costs more than its records do.
 _POLLS_AT_ONCE: Final = 4
-_REPORT_MS: Final = 500
 _OVERDUE_WARNINGS_MAX: Final = 10
 #: Handlers that never wait may keep the event loop for so long. Heartbeats and fetches then get these iterations.
 _TURN_MS: Final = 100
@@ -76,6 +76,7 @@ class Polled(Protocol):
     def poll(self, timeout_ms: int, *, max_records: int = ...) -> Awaitable[list[ConsumerRecord[Any, Any]]]: ...
     def wakeup(self) -> None: ...
     def health(self) -> ConsumerHealth: ...
+    def consumed(self) -> dict[TopicPartition, OffsetAndMetadata]: ...
     def commit_async(self, offsets: None, callback: Callable[..., None]) -> None: ...
 
 
@@ -115,7 +116,10 @@ class Worker:
         #: From this time on, no job starts until the loop has had its turn.
         self._turn_due_ms = self._clock.now_ms() + _TURN_MS
         self._is_turn_scheduled = False
-        self._next_report_ms = 0
+        #: Polls cannot drive the reports, because none ends while a rebalance or the end of the run waits.
+        self._report_timer: Timer | None = None
+        #: The offsets at the last report without a job.
+        self._consumed: dict[TopicPartition, OffsetAndMetadata] = {}
         #: The only task that may poll.
         self.task = asyncio.current_task()
         #: The task that is closing the consumer. If it is a handler's, cancelling it would lose the last commit.
@@ -130,6 +134,7 @@ class Worker:
     async def run(self) -> None:
         """Work until the consumer is stopped, this call is cancelled, or there is a `failure`."""
         try:
+            self._report()
             if (topic := self._options.dead_letter_topic) is not None:
                 # Imported late because it loads the producer.
                 from client.consumer.run.dead_letters import DeadLetters
@@ -166,11 +171,7 @@ class Worker:
         self._loop.call_soon(self._on_jobs_dropped)
 
     def has_records_in_flight(self, partitions: Collection[TopicPartition]) -> bool:
-        """A rebalance asks this while it waits. No poll ends meanwhile, so nothing else would check for a stall."""
-        has_records = not self.has_ended and any(job.is_in(partitions) for job in self._scheduler.running)
-        if has_records and not self._scheduler.is_stopped:
-            self._stalls.on_checked(self._clock.now_ms(), is_waiting=True)
-        return has_records
+        return not self.has_ended and any(job.is_in(partitions) for job in self._scheduler.running)
 
     def on_given_up(self, partitions: Collection[TopicPartition]) -> None:
         for job in () if self.has_ended else self._scheduler.running:
@@ -202,14 +203,8 @@ class Worker:
         self._scheduler.partition_count = max(1, len(assignment))
         if (letters := self._dead_letters) is not None and any(each.topic == letters.topic for each in assignment):
             raise ValueError(f"dead_letter_topic is {letters.topic}, which this consumer reads: choose another topic")
-        now_ms, unwanted = self._clock.now_ms(), self._replayed_for_others(records)
-        self._scheduler.add(records, unwanted, now_ms)
+        self._scheduler.add(records, self._replayed_for_others(records), self._clock.now_ms())
         self._on_schedule_changed()
-        if unwanted and not self._scheduler.size_bytes:
-            self._stalls.on_checked(now_ms, is_waiting=False)
-        if now_ms >= self._next_report_ms:
-            self._next_report_ms = now_ms + _REPORT_MS
-            self._report(now_ms)
 
     def _replayed_for_others(self, records: list[ConsumerRecord]) -> list[ConsumerRecord]:
         return [
@@ -361,11 +356,13 @@ class Worker:
         """Drop the jobs that have not started, and wait for the others. A cancellation ends that wait."""
         self._scheduler.stop()
         self._cancel_timer()
-        self._stalls.on_checked(self._clock.now_ms(), is_waiting=False)
         try:
             await self._wait_for_handlers()
         finally:
             self.has_ended = True
+            if self._report_timer is not None:
+                self._report_timer.cancel()
+            self._stalls.on_run_ended()
             for job in self._scheduler.running:
                 log.warning(
                     "run() is ending while the handler is still running for %s, so the record will be read again -> %s",
@@ -405,8 +402,10 @@ class Worker:
             return "if handlers need more time, raise or remove acknowledgement.wait.ms"
         return "give the handler's calls a timeout, or raise max.poll.interval.ms"
 
-    def _report(self, now_ms: int) -> None:
-        self._stalls.on_checked(now_ms, is_waiting=self._scheduler.size_bytes > 0 or self._has_lag())
+    def _report(self) -> None:
+        self._report_timer = self._clock.call_later_ms(CHECK_MS, self._report)
+        has_jobs = bool(self._scheduler.size_bytes or self._scheduler.running)
+        self._stalls.on_checked(self._clock.now_ms(), is_waiting=has_jobs or self._is_reading_stuck())
         if (stall := self._stall()) is not None:
             totals = self._totals
             counts = f"{count(totals.handled_records, 'record')} handled, {count(totals.dead_records, 'dead letter')}"
@@ -415,7 +414,11 @@ class Worker:
         for job, error in islice(self._overdue_jobs(), _OVERDUE_WARNINGS_MAX):
             self._cluster.problems.warn(("overdue", job.number), str(error))
 
-    def _has_lag(self) -> bool:
+    def _is_reading_stuck(self) -> bool:
+        """Reading past aborted records, or past those that were replayed for other groups, is progress too."""
+        before, self._consumed = self._consumed, self._consumer.consumed()
+        if before != self._consumed:
+            return False
         return any(each.lag and not each.is_paused for each in self._consumer.health().partitions.values())
 
     def _stall(self) -> KafkaError | None:

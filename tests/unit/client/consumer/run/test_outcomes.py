@@ -6,13 +6,13 @@ from random import Random
 
 import pytest
 
-from client import BadRecord, RetryLater, SchemaRegistryError
+from client import BadRecord, RebalanceListener, RetryLater, SchemaRegistryError
 from client.replay_headers import headers_for_group
 from cluster.errors import ErrorCode
-from cluster.records.record import NewRecord, build_batch
+from cluster.records.record import NewRecord, build_batch, build_empty_batch
 from cluster.wire.messages.groups import SYNC_GROUP, SyncGroupResponse
 from tests.unit.client.consumer.rig import A, B
-from tests.unit.client.consumer.run.rig import QUIET, new_consumer, run, until
+from tests.unit.client.consumer.run.rig import QUIET, block_loop, new_consumer, run, until
 
 
 class Shop:
@@ -64,10 +64,10 @@ class Shop:
         self.handled += numbers
 
     @asynccontextmanager
-    async def working(self, settings=(), **options):
+    async def working(self, settings=(), listener=None, **options):
         async with new_consumer(self.fake, value_deserializer=self.deserialize, **QUIET | dict(settings)) as consumer:
             self.consumer = consumer
-            consumer.assign([A, B])
+            consumer.assign([A, B]) if listener is None else consumer.subscribe("orders", listener)
             work = getattr(consumer, self.method)(self.handle, **{"dead_letter_topic": "dead"} | options)
             self.task = asyncio.create_task(work)
             try:
@@ -519,6 +519,84 @@ def test_a_handler_that_hangs_is_trouble_after_stall_ms(in_shop, options, is_tro
             assert shop.is_settled
 
     in_shop(scenario)
+
+
+@pytest.mark.parametrize("method", ["on_partitions_assigned", "on_partitions_revoked"])
+def test_a_listener_that_hangs_is_trouble_after_stall_ms(in_shop, method):
+    async def scenario(shop):
+        listener, released = RebalanceListener(), asyncio.Event()
+        setattr(listener, method, lambda _partitions: released.wait())
+        async with shop.working(listener=listener) as consumer:
+            await asyncio.sleep(2)
+            consumer.subscribe(["orders", shop.fake.add_topic("returns").name], listener)
+            await asyncio.sleep(2)
+            shop.write(2)
+            seen = await shop.troubles(29), await shop.troubles(3), await shop.troubles(5)
+            released.set()
+            assert seen == ({False}, {False, True}, {True})
+            await until(lambda: len(shop.handled) == 2)
+            assert consumer.trouble is None
+
+    in_shop(scenario)
+
+
+def test_a_run_that_has_failed_and_waits_for_a_handler_that_hangs_is_trouble_after_stall_ms():
+    async def scenario(fake):
+        async def handle(record):
+            await (asyncio.sleep(60) if record.value == 0 else Shop.handle(shop, record))
+
+        shop, seen = Shop(fake, "run"), []
+        shop.handle = handle
+        shop.write(1), shop.write(1, is_bad=True)
+        with pytest.raises(LookupError):  # noqa: PT012
+            async with shop.working(dead_letter_topic=None):
+                await asyncio.sleep(32)
+                seen += await shop.troubles(20)
+        assert seen == [True]
+
+    run(scenario)
+
+
+def test_a_handler_that_blocks_the_loop_during_a_backlog_is_trouble_after_stall_ms(in_shop):
+    """No fetch is in flight, whose missing response would show the blocked loop."""
+
+    async def scenario(shop):
+        async def handle(given):
+            await Shop.handle(shop, given)
+            if len(shop.handled) > 5 and not seen:
+                for time_s in (28, 4):
+                    block_loop(time_s)
+                    seen.append(shop.consumer.trouble)
+
+        shop.handle, shop.before_s, seen = handle, 0.1, []
+        for _ in range(20):
+            shop.write(2)
+        async with shop.working({"max_partition_fetch_bytes": 1, "max_poll_records": 1}, buffer_bytes=1):
+            await until(lambda: shop.is_settled)
+        assert (seen[0], "the event loop has been blocked" in str(seen[1])) == (None, True)
+
+    in_shop(scenario)
+
+
+@pytest.mark.parametrize("fetch_s", [0.2, 2])
+def test_reading_a_long_backlog_without_visible_records_is_no_trouble(fetch_s):
+    """Compaction has emptied these batches. Markers and aborted records also move the position without a record."""
+
+    async def scenario(fake):
+        def read_slowly(offset):
+            return build_empty_batch(offset, offset + 1, 0) if offset <= (loop.time() - began_s) / fetch_s else b""
+
+        shop, loop = Shop(fake, "run"), asyncio.get_running_loop()
+        log, began_s = shop.topic.logs[0], loop.time()
+        log.end, log.read = 1000, read_slowly
+        async with shop.working({"fetch_max_wait_ms": 200}) as consumer:
+            assert await shop.troubles(40) == {False}
+            assert 0 < consumer.health().partitions[A].lag < 990
+            log.read = lambda _offset: b""
+            await asyncio.sleep(32)
+            assert "records are waiting" in str(consumer.trouble)
+
+    run(scenario)
 
 
 def test_the_lag_stays_current_while_the_buffer_is_full_and_a_pause_is_no_trouble(in_shop):
