@@ -5,7 +5,6 @@ Queued callbacks keep their share of buffer.memory, which limits the queue.
 """
 
 import asyncio
-import queue
 import threading
 from collections import deque
 from collections.abc import Callable
@@ -15,7 +14,7 @@ from client.network.problem_log import log
 from client.producer.delivery import ON_DELIVERY_BYTES
 from client.producer.sender import Sender
 from client.sync.log_relay import relay
-from client.sync.loop_thread import EXIT_IN_CALLBACK, LoopThread
+from client.sync.loop_thread import EXIT_IN_CALLBACK, LoopThread, ThreadQueue, new_queue
 
 
 class CallbackThread:
@@ -25,7 +24,7 @@ class CallbackThread:
         self._loop_thread = loop_thread
         self._sender = sender
         #: Each entry has the work and the number of its callbacks. None ends the thread.
-        self._queue: queue.Queue[tuple[Callable[[], object], int] | None] = queue.Queue()
+        self._queue: ThreadQueue[tuple[Callable[[], object], int] | None] = new_queue()
         #: One future for each entry that has not been run.
         self._unfinished: deque[asyncio.Future[None]] = deque()
         self._thread: threading.Thread | None = None

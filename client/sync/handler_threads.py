@@ -6,13 +6,13 @@ They are daemon threads, unlike those of `concurrent.futures`, so a handler that
 import asyncio
 import contextvars
 import inspect
-import queue
 import threading
 from collections.abc import Callable
 from typing import Any, Final
 
 from client.consumer.run.handlers import Steps, UnusableHandler
 from client.consumer.run.worker import worker_of_handler
+from client.sync.loop_thread import ThreadQueue, new_queue
 from client.threads import Handoff
 
 NOT_BLOCKING: Final = (
@@ -36,7 +36,7 @@ class HandlerThreads:
         #: The context of the thread that has called `run`.
         self._context = contextvars.copy_context()
         #: None ends a thread.
-        self._calls: queue.Queue[tuple[Any, _Outcome] | None] = queue.Queue()
+        self._calls: ThreadQueue[tuple[Any, _Outcome] | None] = new_queue()
         self._outcomes: Handoff[tuple[_Outcome, BaseException | None]] = Handoff(self._loop, self._on_outcome)
         self._thread_count = 0
         self._busy_count = 0

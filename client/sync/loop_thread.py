@@ -20,12 +20,14 @@ from client.threads import start_on
 from cluster.host.steady_clock import SteadyEventLoop
 from cluster.net.failures import discard_outcome
 
+ItemT = TypeVar("ItemT")
 ResultT = TypeVar("ResultT")
 
 EXIT_IN_CALLBACK: Final = "a callback cannot end the program -> let it set a flag that the main thread reads"
 
+ThreadQueue: TypeAlias = "queue.SimpleQueue[ItemT] | queue.Queue[ItemT]"
 #: The functions that the waiting caller of the current task must run. None ends its wait.
-_Mailbox: TypeAlias = "queue.SimpleQueue[Callable[[], None] | None] | queue.Queue[Callable[[], None] | None]"
+_Mailbox: TypeAlias = "ThreadQueue[Callable[[], None] | None]"
 _mailbox: Final[ContextVar[_Mailbox]] = ContextVar("mailbox")
 
 
@@ -80,6 +82,11 @@ def _threads_are_greenlets() -> bool:
     return bool(
         (gevent and gevent.is_module_patched("threading")) or (eventlet and eventlet.is_monkey_patched("thread"))
     )
+
+
+def new_queue() -> "ThreadQueue[ItemT]":
+    """SimpleQueue is faster, but waits in C, which would stop all greenlets."""
+    return queue.Queue() if _threads_are_greenlets() else queue.SimpleQueue()
 
 
 class _Call(Generic[ResultT]):
@@ -147,8 +154,7 @@ class LoopThread:
                 self.check_may_block("a blocking call")
             raise closed_error(self._client)
         relay_calling_handlers()
-        # SimpleQueue is faster, but waits in C, which would stop all greenlets.
-        call = _Call(work, queue.Queue() if self._is_shared else queue.SimpleQueue())
+        call = _Call(work, new_queue())
         try:
             self._calls.add(call)
             # The task gets a copy of this thread's context.

@@ -322,6 +322,24 @@ def test_several_clients_work_under_gevent(fake):
     assert (done.stdout, done.stderr, stored(fake)[-1]) == ("[b'a', b'b']\n", "", b"last")
 
 
+def test_callbacks_and_handlers_run_under_gevent(fake):
+    program = """
+        with sync.Producer(settings) as producer:
+            for value in (b"a", b"b"):
+                producer.send("orders", value, on_delivery=lambda *_: print("sent"))
+                producer.flush()
+        def handle(record):
+            print(record.value.decode())
+            if record.offset == 1:
+                consumer.stop()
+        with sync.Consumer(bootstrap_servers=sys.argv[1], group_id="workers") as consumer:
+            consumer.assign([("orders", 0)])
+            consumer.run(handle, order="partition")
+    """
+    done = run(fake, program, "from gevent import monkey; monkey.patch_all()")
+    assert (done.stdout.split(), done.stderr) == (["sent", "sent", "a", "b"], "")
+
+
 def test_an_exit_in_a_callback_is_logged_and_the_producer_goes_on(fake):
     program = """
         with sync.Producer(settings) as producer:
