@@ -13,6 +13,7 @@ from broker import api
 from broker.requests.registry import ServedApi, served_apis
 from cli.reference import reference
 from client.config import CLIENT_KEYS, CONSUMER_KEYS, PRODUCER_KEYS, SHARE_CONSUMER_KEYS
+from client.consumer.run import defaults
 from cluster.config.keys import BROKER_KEYS, TOPIC_KEYS
 from cluster.config.resource_keys import GROUP_KEYS
 from cluster.config.values import INT_MAX, LONG_MAX, ConfigType, Key
@@ -128,6 +129,7 @@ def _signature(node: ast.FunctionDef | ast.AsyncFunctionDef, owner: str) -> str:
     if {"property", "cached_property"} & set(map(ast.unparse, node.decorator_list)):
         return f"{node.name}: {returns}"
     arguments = re.sub(r"^(self|cls)(, )?", "", ast.unparse(node.args))
+    arguments = re.sub(r"\bdefaults\.(\w+)", lambda found: str(getattr(defaults, found[1])), arguments)
     if node.name == "__init__":
         return f"{owner}({arguments})"
     return f"{'async ' * isinstance(node, ast.AsyncFunctionDef)}{node.name}({arguments}) -> {returns}"

@@ -4,7 +4,7 @@ import inspect
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Any, Final, Literal, get_args
+from typing import Any, Literal, get_args
 
 from client.arguments import check_integer, check_name, wrong_type
 from client.config import ConsumerConfig
@@ -14,8 +14,6 @@ from cluster.ids import Endpoint
 
 #: The records that run one at a time: those with the same key, those of the same partition, or none.
 Order = Literal["key", "partition", "none"]
-
-BUFFER_BYTES: Final = 64 * 2**20
 
 
 @dataclass(frozen=True, slots=True)
