@@ -30,7 +30,7 @@ from typing import Any
 import confluent_kafka
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
-from local import local_cluster
+from local import given_or_one_node
 from turns import in_turn
 
 PORT = 22410
@@ -314,11 +314,9 @@ def main() -> None:
         action, client, topic = given.work
         settings = given.count, given.size, given.batch_size, given.defaults, given.partitions
         work(client, Run(given.bootstrap, topic, *settings, action))
-    elif given.bootstrap:
-        compare(given.bootstrap, given)
     else:
-        with local_cluster(PORT, "-n", "1") as cluster:
-            compare(cluster.bootstrap, given)
+        with given_or_one_node(given.bootstrap, PORT) as bootstrap:
+            compare(bootstrap, given)
 
 
 if __name__ == "__main__":

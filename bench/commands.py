@@ -27,7 +27,7 @@ import confluent_kafka
 from clients import fresh_topic
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
-from local import BLUMFELD, local_cluster
+from local import BLUMFELD, given_or_one_node
 from turns import in_turn
 
 PORT = 22440
@@ -146,11 +146,9 @@ def main() -> None:
     given = parser.parse_args()
     if given.work:
         print(first_sends(given.bootstrap, given.work[0], given.work[1:]))
-    elif given.bootstrap:
-        compare(given.bootstrap, given)
     else:
-        with local_cluster(PORT, "-n", "1") as cluster:
-            compare(cluster.bootstrap, given)
+        with given_or_one_node(given.bootstrap, PORT) as bootstrap:
+            compare(bootstrap, given)
 
 
 if __name__ == "__main__":

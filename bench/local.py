@@ -53,3 +53,13 @@ def local_cluster(port: int, *options: str, command: Sequence[str] = BLUMFELD) -
             for log in sorted(Path(directory).glob("node-*/node.log")):
                 if "Traceback" in (text := log.read_text(errors="replace")):
                     print(f"a node had an error:\n{text[-4000:]}")
+
+
+@contextmanager
+def given_or_one_node(bootstrap: str | None, port: int) -> Iterator[str]:
+    """Yield `bootstrap`, or without it, the address of a new node on `port`."""
+    if bootstrap:
+        yield bootstrap
+    else:
+        with local_cluster(port, "-n", "1") as cluster:
+            yield cluster.bootstrap

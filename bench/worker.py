@@ -21,10 +21,12 @@ import threading
 import time
 import uuid
 from collections.abc import Callable
-from contextlib import ExitStack, nullcontext
+from contextlib import nullcontext
 from functools import partial
 from statistics import median
 from typing import Any
+
+from local import given_or_one_node
 
 PORT = 22430
 KEYS = 1000
@@ -219,10 +221,8 @@ def main() -> None:
         if coroutine := (WORKERS | READERS)[name](bootstrap, topic, float(sleep_s), int(count)):
             asyncio.run(coroutine)
         return
-    from local import local_cluster
-
-    with ExitStack() as stack:
-        compare(given.bootstrap or stack.enter_context(local_cluster(PORT, "-n", "1")).bootstrap, given)
+    with given_or_one_node(given.bootstrap, PORT) as bootstrap:
+        compare(bootstrap, given)
 
 
 if __name__ == "__main__":
