@@ -62,7 +62,7 @@ def read_environment(environment: Mapping[str, str]) -> EnvironmentSettings:
                 key = key.replace("sasl.ssl", "sasl_ssl").replace("sasl.plaintext", "sasl_plaintext")
             # Bitnami's image has variables of its own, such as KAFKA_TLS_SSL_CLIENT_AUTH.
             if key not in BROKER_KEYS and not variable.startswith("KAFKA_TLS_"):
-                check_spelling(key, text, f"{key} (from {variable})")
+                check_spelling(key, f"{key} (from {variable})", startup_value=text)
             if key not in BROKER_KEYS and not is_unsupported(key):
                 hint = did_you_mean(key, BROKER_KEYS)
                 warnings.append(f"{variable} maps to the unknown key {key} and is ignored{hint}")

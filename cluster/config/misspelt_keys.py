@@ -16,7 +16,10 @@ _PROTECTS: Final = re.compile(
     r"|unclean.*enable|authorizer|super\.users|allow\.everyone|ssl\.client\.auth|sasl\.enabled|security\.protocol\.map"
     r"|oauthbearer\.expected"
 )
-_COUNTS_COPIES: Final = re.compile(r"insync|min\.isr|replication\.factor")
+#: Many compose files have KAFKA_REPLICATION_FACTOR=1, and Kafka's tests log.unclean.leader.election.enable=false.
+_MET_BY_DEFAULT: Final = re.compile(
+    r"(insync\.replicas|min\.isr|replication\.factor)=1$|unclean.*=false$", re.IGNORECASE
+)
 _PROTECTING_KEYS: Final = tuple(name for name in BROKER_KEYS if _PROTECTS.search(name))
 _LISTENER_PREFIX: Final = re.compile(r"listener\.name\.[^.]+\.", re.IGNORECASE)
 #: How similar two names must be for a typing error. Kafka's own keys share long prefixes, so those need more.
@@ -24,12 +27,14 @@ _SIMILARITY_MIN: Final = 0.88
 _SIMILARITY_OF_IGNORED_MIN: Final = 0.95
 
 
-def check_spelling(name: str, value: str, subject: str) -> None:
-    """Raise ConfigError if the unknown key `name` is close to a protecting key. `subject` names it for the user."""
+def check_spelling(name: str, subject: str, *, startup_value: str = "") -> None:
+    """Raise ConfigError if the unknown key `name` is close to a protecting key. `subject` names it for the user.
+
+    A node still starts with such a key if its `startup_value` asks for no more than the defaults give.
+    """
     prefix = match[0] if (match := _LISTENER_PREFIX.match(name)) else ""
     if (rest := name.removeprefix(prefix)) not in BROKER_KEYS and (meant := _meant_key(rest)):
-        if value.strip() == "1" and _COUNTS_COPIES.search(meant):
-            # No default keeps fewer copies. Many compose files have KAFKA_REPLICATION_FACTOR=1.
+        if _MET_BY_DEFAULT.search(f"{meant}={startup_value.strip()}"):
             return
         raise ConfigError(f"{subject} is not a known key, and would have no effect: use {prefix}{meant}, or remove it")
 

@@ -75,7 +75,7 @@ def _check_spellings(changes: Mapping[str, str | None]) -> None:
     for name, value in changes.items():
         if value is not None and name not in BROKER_KEYS:
             try:
-                check_spelling(name, value, name[:200])
+                check_spelling(name, name[:200])
             except ConfigError as error:
                 raise KafkaError(ErrorCode.INVALID_CONFIG, str(error)) from None
 

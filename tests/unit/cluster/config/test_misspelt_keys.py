@@ -22,6 +22,7 @@ from node.runtime.settings import merge_settings
         ("min.in.sync.replicas", "min.insync.replicas"),
         ("replication.factor", "default.replication.factor"),
         ("transaction.state.log.replicaton.factor", "transaction.state.log.replication.factor"),
+        ("log.unclean.leader.election.enable", "unclean.leader.election.enable"),
         ("authoriser.class.name", "authorizer.class.name"),
         ("super.user", "super.users"),
         ("ssl.client.aut", "ssl.client.auth"),
@@ -35,12 +36,20 @@ def test_a_near_miss_is_refused_with_the_right_key(name, meant):
         read_environment({f"KAFKA_{name.upper().replace('.', '_')}": "2"})
 
 
-@pytest.mark.parametrize("name", ["replication.factor", "offset.topic.replication.factor", "min.in.sync.replicas"])
-def test_a_near_miss_that_asks_for_one_copy_only_warns(name):
-    """Public compose files have these, and no default keeps fewer copies."""
-    (warning,) = read_environment({f"KAFKA_{name.upper().replace('.', '_')}": "1"}).warnings
+@pytest.mark.parametrize(
+    ("name", "value"),
+    [
+        ("replication.factor", "1"),
+        ("offset.topic.replication.factor", "1"),
+        ("min.in.sync.replicas", "1"),
+        ("log.unclean.leader.election.enable", "false"),
+    ],
+)
+def test_a_near_miss_that_asks_for_no_more_than_the_default_gives_only_warns(name, value):
+    """Public compose files and Apache Kafka's own tests have these."""
+    (warning,) = read_environment({f"KAFKA_{name.upper().replace('.', '_')}": value}).warnings
     assert name in warning
-    assert BrokerProperties.of({name: "1"}).warnings
+    assert BrokerProperties.of({name: value}).warnings
 
 
 def test_a_near_miss_of_a_retention_key_is_refused_with_the_value_1_too():

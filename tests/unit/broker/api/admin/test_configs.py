@@ -405,6 +405,18 @@ async def test_file_only_secrets_are_not_sent_to_the_controller(tmp_path: Path, 
 
 
 @on_loop
+@pytest.mark.parametrize(
+    "change", [("log.retention.days", "30"), ("min.insync.replica", "1"), ("unclean.leader.election.enabled", "false")]
+)
+async def test_a_change_of_a_misspelt_key_is_refused_with_any_value(tmp_path, change):
+    """The change may be meant to undo an earlier one, so a default's value does not make it harmless."""
+    broker = broker_with(tmp_path)
+    (response,) = (await broker.await_answer(changed(BROKER, "", change), 1)).responses
+    assert (response.error_code, broker.controller.commands) == (ErrorCode.INVALID_CONFIG, [])
+    assert "is not a known key" in response.error_message
+
+
+@on_loop
 @pytest.mark.parametrize("is_incremental", [True, False])
 async def test_setting_an_unchanged_store_path_announces_a_certificate_renewal(tmp_path, is_incremental):
     store = tmp_path / "node.pem"
