@@ -171,6 +171,7 @@ class BatchScheduler(Scheduler):
         is_single = len(job.records) == 1
         if not is_single and (failure is not Failure.OUTAGE or job.is_revoked):
             self.finish(job, is_done=False)
+            self._count_retry(job)
             self._run_next(job.parts, (len(job.records) + 1) // 2)
             return AfterFailure.SPLIT if kept(job.parts) else AfterFailure.DROP
         if is_single and job.lane is None and (lane := lane_of(job.records[0], self._options.order)) is not None:
@@ -179,6 +180,11 @@ class BatchScheduler(Scheduler):
         if not is_single and outcome is AfterFailure.RETRY:
             self._blocker = job
         return outcome
+
+    def _count_retry(self, job: Job) -> None:
+        """A record may fail in several batches, because they are split and formed again."""
+        assert isinstance(job, Batch)
+        self._totals.retried_records += sum(part.stretch.on_retried(part.records) for part in kept(job.parts))
 
     def _make_ready(self, job: Job, *, is_held: bool) -> None:
         assert isinstance(job, Batch)

@@ -33,12 +33,20 @@ class Stretch:
         #: The records before this index are finished, and so are those with these offsets.
         self._next_index = 0
         self._finished: set[int] = set()
+        #: The offsets of the records that have needed a retry.
+        self._retried: set[int] = set()
         #: Whether the partition was revoked, or the run has stopped. Only records that are running still count.
         self.is_dropped = False
 
     @property
     def is_finished(self) -> bool:
         return self._next_index == self.count
+
+    def on_retried(self, records: Sequence[ConsumerRecord]) -> int:
+        """Return how many of these records are retried for the first time."""
+        count_before = len(self._retried)
+        self._retried.update(record.offset for record in records)
+        return len(self._retried) - count_before
 
     def finish(self, finished: Sequence[ConsumerRecord]) -> None:
         """Acknowledge some of the records, which are in order."""
@@ -55,6 +63,7 @@ class Stretch:
             self._head.accept()
             # The stretch may stay behind an unfinished one for long.
             self.records = []
+            self._retried.clear()
         else:
             self._head.accept_before(records[index].offset)
 

@@ -161,14 +161,17 @@ class Scheduler(ABC):
             self.finish(job, is_done=False)
             return AfterFailure.DROP
         del self.running[job]
-        if job.attempts == 1:
-            self._totals.retried_records += len(job.records)
+        self._count_retry(job)
         delay_ms = round(backoff_ms(failures.total, options.backoff_ms, options.backoff_max_ms, chance))
         failures.is_unlimited = is_held or failure is Failure.OUTAGE
         least_ms = _UNLIMITED_BACKOFF_MS_MIN if failures.is_unlimited else 0
         due_ms = now_ms + max(least_ms, min(delay_ms, options.backoff_max_ms))
         heappush(self._retries, (due_ms, job.number, is_held, job))
         return AfterFailure.HOLD if is_held else AfterFailure.RETRY
+
+    def _count_retry(self, job: Job) -> None:
+        """Count the job's records as retried, unless they have been counted before."""
+        self._totals.retried_records += job.attempts == 1
 
     def _forget_failures(self, job: Job) -> None:
         self.failing.pop(job, None)

@@ -93,7 +93,8 @@ class Model:
         self.rng, self.order, self.now_ms, self.job = rng, order, 0, None
         self.batching = Batching(rng.choice((1, 4, 30)), rng.choice((0, 300)))
         options = run_options(order=order, dead_letter_topic="dead", dead_letters_in_a_row=2, retries=1)
-        self.scheduler = BatchScheduler(options, RunTotals(), self.batching, 10_000)
+        self.totals, self.retried = RunTotals(), set()
+        self.scheduler = BatchScheduler(options, self.totals, self.batching, 10_000)
         self.tickets = Acknowledgements(10_000, None, None, None)
         self.pending, self.ends = [], defaultdict(int)
 
@@ -127,10 +128,13 @@ class Model:
     def fail(self):
         if self.job is not None:
             failure = self.rng.choices(list(Failure), (1, 1, 6))[0]
-            is_done = self.scheduler.on_failed(self.job, failure, self.now_ms, 0.5) is AfterFailure.GIVE_UP
-            if is_done:
+            outcome = self.scheduler.on_failed(self.job, failure, self.now_ms, 0.5)
+            if is_done := outcome is AfterFailure.GIVE_UP:
                 assert (len(self.job.records), failure is Failure.OUTAGE) == (1, False)
                 self.scheduler.finish(self.job, is_done=True)
+            elif outcome is not AfterFailure.DROP:
+                self.retried.update(record[:3] for record in self.job.records if record in self.pending)
+            assert self.totals.retried_records == len(self.retried)
             self.end(is_done=is_done)
 
     def end(self, *, is_done):

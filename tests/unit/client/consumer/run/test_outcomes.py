@@ -103,7 +103,8 @@ def test_bad_records_are_dead_letters_at_once_and_without_limit(in_shop, error):
             assert await shop.troubles(2) == {False}
             health = consumer.health()
             assert (shop.dead, shop.handled, shop.is_settled) == ([*range(30)], [*range(30, 35)], True)
-            assert (health.handled_records, health.retried_records, health.dead_records) == (5, 0, 30)
+            retried_records = 35 if shop.method == "run_batches" else 0
+            assert (health.handled_records, health.retried_records, health.dead_records) == (5, retried_records, 30)
 
     in_shop(scenario)
 
