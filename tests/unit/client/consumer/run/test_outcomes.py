@@ -653,3 +653,21 @@ def test_a_coordinator_that_accepts_each_join_and_cannot_store_the_assignment_is
             await task
 
     run(scenario)
+
+
+@pytest.mark.parametrize("code", [ErrorCode.REBALANCE_IN_PROGRESS, ErrorCode.UNKNOWN_MEMBER_ID])
+def test_a_rebalance_that_never_ends_is_trouble_after_the_poll_interval(code):
+    async def scenario(fake):
+        async def refuse(*_arguments):
+            await asyncio.sleep(3)
+            return SyncGroupResponse(error_code=code)
+
+        shop, sync = Shop(fake, "run"), fake.groups.handlers[SYNC_GROUP]
+        fake.groups.handlers[SYNC_GROUP] = refuse
+        async with shop.working({"max_poll_interval_ms": 40_000}, RebalanceListener()):
+            seen = await shop.troubles(44), await shop.troubles(2), await shop.troubles(10)
+            fake.groups.handlers[SYNC_GROUP] = sync
+            await asyncio.sleep(8)
+            assert (seen, shop.is_settled) == (({False}, {False, True}, {True}), True)
+
+    run(scenario)
