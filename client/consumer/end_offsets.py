@@ -1,15 +1,23 @@
 """Looks up the ends of the partitions that are not being fetched, so that a group's consumer knows its whole lag."""
 
-from typing import Final
+from typing import Final, NamedTuple
 
 from client.config import ConsumerConfig
 from client.consumer.fetcher import Fetcher, FetchStatus
 from client.network.client import Cluster
+from client.network.outage import GRACE_MS
 from client.offsets import LATEST, list_offsets
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 
 _INTERVAL_MS: Final = 2000
+
+
+class _End(NamedTuple):
+    offset: int
+    asked_ms: int
+    #: The time of the fetch that this lookup supersedes.
+    fetched_ms: int
 
 
 class EndOffsets:
@@ -18,8 +26,8 @@ class EndOffsets:
         self._config = config
         self._fetcher = fetcher
         self._isolation_level = isolation_level
-        #: Each end, with the time of the fetch that it supersedes. It is replaced, and never changed.
-        self._ends: dict[TopicPartition, tuple[int, int | None]] = {}
+        #: It is replaced, and never changed.
+        self._ends: dict[TopicPartition, _End] = {}
         self._job = cluster.background.job(self._run, "consumer end offsets")
 
     def start(self) -> None:
@@ -27,16 +35,20 @@ class EndOffsets:
         if self._config.group_id:
             self._job.start()
 
-    def latest(self, partition: TopicPartition, status: FetchStatus) -> int | None:
-        """Return the end from the last fetch or lookup, or None if there has been none. Any thread may call it."""
-        end = self._ends.get(partition)
-        return end[0] if end is not None and end[1] == status.fetched_ms else status.end_offset
+    def latest(self, partition: TopicPartition, status: FetchStatus, now_ms: int) -> int | None:
+        """Return the end from the last fetch or lookup, or None if neither is recent. Any thread may call it."""
+        offset, known_ms = status.end_offset, status.fetched_ms
+        if (end := self._ends.get(partition)) is not None and end.fetched_ms == status.fetched_ms:
+            offset, known_ms = end.offset, end.asked_ms
+        age_ms_max = 2 * (_INTERVAL_MS + self._config.fetch_max_wait_ms) + GRACE_MS
+        return offset if known_ms is not None and now_ms - known_ms <= age_ms_max else None
 
     async def _run(self) -> None:
         clock = self._cluster.clock
         while True:
             await clock.sleep_ms(_INTERVAL_MS)
-            since_ms = clock.now_ms() - _INTERVAL_MS - self._config.fetch_max_wait_ms
+            now_ms = clock.now_ms()
+            since_ms = now_ms - _INTERVAL_MS - self._config.fetch_max_wait_ms
             stale = {
                 partition: status.fetched_ms
                 for partition, status in self._fetcher.statuses().items()
@@ -47,5 +59,7 @@ class EndOffsets:
                 deadline = self._cluster.deadline(self._config.request_timeout_ms)
                 found = await list_offsets(self._cluster, dict.fromkeys(stale, LATEST), self._isolation_level, deadline)
                 # The fetches and commits report an unreachable broker.
-                ends |= {each: (at.offset, stale[each]) for each, at in found.items() if not isinstance(at, KafkaError)}
+                for partition, at in found.items():
+                    if not isinstance(at, KafkaError):
+                        ends[partition] = _End(at.offset, now_ms, stale[partition])
             self._ends = ends

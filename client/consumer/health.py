@@ -28,10 +28,10 @@ from cluster.seams import Clock
 class PartitionHealth:
     """`lag` counts the offsets from the oldest open record, or else from the position, to the end of the partition.
 
-    It is None while either is unknown. A partition that is paused, or has enough records buffered, is not fetched; with
-    group.id, its end is then looked up every few seconds.
+    It is None while either is unknown, and if no broker has reported the end for about ten seconds. A partition that is
+    paused, or has enough records buffered, is not fetched; with group.id, its end is then looked up every few seconds.
     `oldest_open_offset` is the first record that was returned and is not acknowledged, with explicit acknowledgement
-    or `run`. Commits have stopped at that record for `oldest_open_age_ms`.
+    or `run`. Commits have stopped at that record for `oldest_open_age_ms`, which is None if no poll has seen that.
     """
 
     lag: int | None
@@ -150,7 +150,7 @@ class HealthReporter:
     ) -> PartitionHealth:
         oldest = None if position is None else self.progress.peek_oldest_open(partition, position)
         first = position if oldest is None else oldest
-        end = self.end_offsets.latest(partition, status)
+        end = self.end_offsets.latest(partition, status, now_ms)
         return PartitionHealth(
             lag=None if first is None or end is None else max(0, end - first),
             fetch_age_ms=_age_ms(status.fetched_ms, now_ms),

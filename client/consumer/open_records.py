@@ -14,6 +14,8 @@ from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 
 _CHECK_MS: Final = 500
+#: A record that no check has seen counts as new only for so long after the last check.
+_NEW_MS: Final = 2000
 _ADVICE: Final = "call accept() for each record, also for one that is left out or given up"
 
 
@@ -38,14 +40,16 @@ class OpenRecords:
                 if (error := self.trouble(partition, offset)) is not None:
                     self._problems.warn(("open", partition), f"{error.message} -> {_ADVICE}")
 
-    def stopped_ms(self, partition: TopicPartition, offset: int) -> int:
-        """Return for how long commits have stopped at this oldest open record. Any thread may call it."""
-        since_ms = self._oldest_since_ms.get((partition, offset))
-        return 0 if since_ms is None else self._clock.now_ms() - since_ms
+    def stopped_ms(self, partition: TopicPartition, offset: int) -> int | None:
+        """Return for how long commits have stopped at this oldest open record, if known. Any thread may call it."""
+        now_ms = self._clock.now_ms()
+        if (since_ms := self._oldest_since_ms.get((partition, offset))) is not None:
+            return now_ms - since_ms
+        return 0 if now_ms - (self._next_check_ms - _CHECK_MS) <= _NEW_MS else None
 
     def trouble(self, partition: TopicPartition, offset: int) -> KafkaError | None:
         """Any thread may call it."""
-        stopped_ms, holder = self.stopped_ms(partition, offset), self._progress.holder
+        stopped_ms, holder = self.stopped_ms(partition, offset) or 0, self._progress.holder
         if stopped_ms < self._config.max_poll_interval_ms or (holder is not None and holder.holds_records(partition)):
             return None
         reason = f"{_not_acknowledged(partition, offset)}, so commits have stopped for {stopped_ms // 1000} s"

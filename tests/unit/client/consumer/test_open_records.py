@@ -6,6 +6,7 @@ import pytest
 
 from client import Consumer, RebalanceListener
 from tests.unit.client.consumer.rig import A, B, committed, explicit, run, settings, take
+from tests.unit.client.consumer.run import rig
 from tests.unit.client.consumer.run.rig import until
 
 
@@ -75,6 +76,21 @@ def test_a_record_that_stops_commits_is_trouble_until_it_is_acknowledged(caplog)
             assert (consumer.trouble, consumer.health().partitions[A].lag) == (None, 0)
 
     run(scenario)
+
+
+def test_the_age_of_an_open_record_is_not_zero_long_after_the_last_poll():
+    async def scenario(fake):
+        async with rig.new_consumer(fake, acknowledgement_mode="explicit", **rig.QUIET) as consumer:
+            consumer.assign([A])
+            records, ages_ms = await take(consumer, 3), []
+            for _ in range(2):
+                ages_ms.append(consumer.health().partitions[A].oldest_open_age_ms)
+                await asyncio.sleep(10)
+            for record in records:
+                record.accept()
+        assert ages_ms == [0, None]
+
+    rig.run(scenario)
 
 
 @pytest.mark.long

@@ -600,6 +600,28 @@ def test_reading_a_long_backlog_without_visible_records_is_no_trouble(fetch_s):
     run(scenario)
 
 
+@pytest.mark.parametrize("is_paused", [False, True])
+def test_the_lag_is_unknown_while_no_broker_tells_the_end_of_the_partition(in_shop, is_paused):
+    async def scenario(shop):
+        async def lags_after(time_s):
+            await asyncio.sleep(time_s)
+            return [each.lag for each in consumer.health().partitions.values()]
+
+        async with shop.working({"retry_backoff_ms": 500, "retry_backoff_max_ms": 1000}) as consumer:
+            await asyncio.sleep(2)
+            consumer.pause(*[A, B] * is_paused)
+            assert await lags_after(20) == [0, 0]
+            for broker in shop.fake.brokers.values():
+                await broker.stop()
+            shop.write(10)
+            seen = await lags_after(15)
+            for broker in shop.fake.brokers.values():
+                await broker.start()
+            assert (seen, await lags_after(10)) == ([None, None], [5 * is_paused] * 2)
+
+    in_shop(scenario)
+
+
 def test_the_lag_stays_current_while_the_buffer_is_full_and_a_pause_is_no_trouble(in_shop):
     async def scenario(shop):
         shop.outage = RetryLater
