@@ -73,6 +73,8 @@ class Failures:
     was_unexplained: bool = False
     #: Whether the job is retried without a limit, so that no dead letter will show its failures.
     is_unlimited: bool = False
-    #: The scheduler's number of recoveries at the first failure, and whether the job has failed after a further one.
+    #: The numbers of recoveries and of handled records at the latest failure.
     recoveries: int = 0
+    handled_records: int = 0
+    #: Whether the job has failed after the recovery of another one, and others have succeeded between its failures.
     has_outlasted_recovery: bool = False

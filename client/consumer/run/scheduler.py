@@ -144,7 +144,10 @@ class Scheduler(ABC):
         options, failures = self._options, job.failures or Failures(recoveries=self._recoveries)
         job.failures, self.failing[job] = failures, None
         failures.total += 1
-        failures.has_outlasted_recovery = failures.recoveries < self._recoveries
+        # If nothing has succeeded since the last failure, the outage is back, and its end is a recovery for all jobs.
+        has_outlasted = failures.has_outlasted_recovery or failures.recoveries < self._recoveries
+        failures.has_outlasted_recovery = has_outlasted and failures.handled_records < self._totals.handled_records
+        failures.recoveries, failures.handled_records = self._recoveries, self._totals.handled_records
         is_held = False
         if failure is Failure.UNEXPLAINED:
             failures.unexplained += 1

@@ -185,7 +185,8 @@ def test_an_outage_is_trouble_although_other_records_succeed_without_the_depende
 
 @pytest.mark.parametrize("interval_ms", [300_000, 35_000])
 @pytest.mark.parametrize("outage", [RetryLater, OSError])
-def test_working_off_the_records_that_have_failed_in_a_long_outage_is_no_trouble(outage, interval_ms):
+@pytest.mark.parametrize("has_relapse", [False, True])
+def test_working_off_the_records_that_have_failed_in_a_long_outage_is_no_trouble(outage, interval_ms, has_relapse):
     async def scenario(fake):
         shop = Shop(fake, "run")
         shop.outage, shop.after_s = outage, 1
@@ -194,6 +195,11 @@ def test_working_off_the_records_that_have_failed_in_a_long_outage_is_no_trouble
             await asyncio.sleep(40)
             shop.outage = None
             await until(lambda: shop.handled)
+            if has_relapse:
+                shop.outage = outage
+                await asyncio.sleep(30)
+                shop.outage, handled_count = None, len(shop.handled)
+                await until(lambda: len(shop.handled) > handled_count)
             assert (await shop.troubles(55), shop.is_settled) == ({False}, True)
 
     run(scenario)
