@@ -168,9 +168,9 @@ async def open_replay(
         yield Replay(admin, readers, cluster.metadata.cluster_id, writing, decoding, choice, topics)
 
 
-def _new_producer(config: Mapping[str, Setting]) -> Producer[Any, Any]:
+def _new_producer(config: Mapping[str, Setting], limits_bytes: Mapping[str, int]) -> Producer[Any, Any]:
     """A record may have fitted its topic only because it was compressed."""
-    return CopyingProducer(config)
+    return CopyingProducer(config, limits_bytes)
 
 
 class Replay:
@@ -333,7 +333,9 @@ class Replay:
             try:
                 if self._denial is None:
                     await create_ledger(self._admin)
-                    producer = _new_producer({**self._writing, "transactional.id": transactional_id})
+                    producer = _new_producer(
+                        {**self._writing, "transactional.id": transactional_id}, self._limits_bytes
+                    )
                     await end_other_runs(await stack.enter_async_context(closing_soon(producer)))
             except KafkaError as error:
                 self._do_without_ledger(error)
@@ -393,7 +395,7 @@ class Replay:
         """Send as 0.8.0 did, for users who have only the rights for that. A redrive commits its offsets to a group."""
         if self.plan.blocked or not await self._commit_redriven(self._starts):
             raise denial
-        async with closing_soon(_new_producer(self._writing)) as producer:
+        async with closing_soon(_new_producer(self._writing, self._limits_bytes)) as producer:
             async for items in self._read(self._surveyed):
                 async for batch in self._batches(items, edit, self._surveyed):
                     if batch and not self._lacks_original_rights:

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from client.config import ConsumerConfig
+from client.config import ConsumerConfig, Setting
 from client.consumer.record_reader import ConsumerRecord
 from client.errors import ClientError
 from client.network.client import Cluster
@@ -30,16 +30,16 @@ class DeadLetters:
         self._cluster = Cluster(
             cluster.config, auto_create=config.allow_auto_create_topics, clock=cluster.clock, rng=cluster.rng
         )
-        self._producer = CopyingProducer(
-            cluster=self._cluster,
-            bootstrap_servers=[str(server) for server in config.bootstrap_servers],
-            request_timeout_ms=config.request_timeout_ms,
-            retry_backoff_ms=config.retry_backoff_ms,
-            retry_backoff_max_ms=config.retry_backoff_max_ms,
+        settings: dict[str, Setting] = {
+            "bootstrap.servers": [str(server) for server in config.bootstrap_servers],
+            "request.timeout.ms": config.request_timeout_ms,
+            "retry.backoff.ms": config.retry_backoff_ms,
+            "retry.backoff.max.ms": config.retry_backoff_max_ms,
             # Only the topic limits a dead letter's size.
-            max_request_size=config.receive_message_max_bytes,
-            buffer_memory=config.receive_message_max_bytes,
-        )
+            "max.request.size": config.receive_message_max_bytes,
+            "buffer.memory": config.receive_message_max_bytes,
+        }
+        self._producer = CopyingProducer(settings, {}, cluster=self._cluster)
 
     async def check_topic(self) -> None:
         """Raise ClientError if a broker says that the topic cannot be used. An unreachable cluster is no error here."""

@@ -110,7 +110,7 @@ async def replay_for_failed_groups(site, monkeypatch):
         return Cluster(config, clock=SimClock(site.loop), rng=SimRng(site.rng.getrandbits(30)), **options)
 
     monkeypatch.setattr(replay, "Cluster", cluster)
-    monkeypatch.setattr(replay, "_new_producer", lambda config: site.client(Producer, **config))
+    monkeypatch.setattr(replay, "_new_producer", lambda config, _limits: site.client(Producer, **config))
     target, choice = (
         Target(bootstrap_servers=site.bootstrap, timeout_ms=60_000, settings={}),
         replay.Choice(topic="dead", audience=Audience.FAILED_GROUP),

@@ -15,6 +15,8 @@ from client.producer.producer import Producer
 from client.replay_headers import headers_for_group
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, format_uuid
+from cluster.records.batch import unpack_header
+from cluster.records.compression import CompressionType
 from cluster.records.record import NewRecord, build_batch
 from tests.known_faults import KNOWN_FAULT, known_fault
 from tests.unit.client.fake_cluster import FakeLog
@@ -306,5 +308,28 @@ def test_the_records_of_a_transaction_that_fails_are_reported(world, capsys, mon
             with pytest.raises(KafkaError, match="another replay"):
                 await it.redrive()
             assert (it.copies(), "may get 1 record twice" in capsys.readouterr().err) == ({b"1": 1}, True)
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize(
+    ("half_bytes", "limit_bytes", "needs_zstd"),
+    [(40_000, None, False), (40_000, 50_000, True), (600_000, None, True), (600_000, 2_000_000, False)],
+)
+def test_a_copy_has_zstd_which_some_clients_cannot_read_only_if_its_topic_needs_that(
+    world, half_bytes, limit_bytes, needs_zstd
+):
+    async def main():
+        async with world() as it:
+            log = it.jobs.logs[0]
+            log.limit_bytes = limit_bytes or 2**20
+            if limit_bytes:
+                it.jobs.configs["max.message.bytes"] = str(limit_bytes)
+            # Like a change event with the row before and after the change.
+            value = random.Random(0).randbytes(half_bytes) * 2
+            it.log.append(build_batch([NewRecord(b"k", value, 1, (("__dlq.errors.topic", b"jobs"),))]))
+            await it.replay()
+            assert log.records() == [(b"k", value)]
+            assert (unpack_header(log.batches[0], 0).compression == CompressionType.ZSTD) == needs_zstd
 
     asyncio.run(main())

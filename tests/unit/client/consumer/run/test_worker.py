@@ -8,6 +8,7 @@ from contextlib import suppress
 import pytest
 
 from client import ConfigError, Consumer, DeserializationError, ErrorCode, KafkaError, RebalanceListener
+from cluster.records.batch import unpack_header
 from cluster.records.compression import CompressionType
 from cluster.records.record import NewRecord, build_batch
 from cluster.wire.messages import produce
@@ -584,9 +585,15 @@ def test_handlers_start_beside_a_task_with_slow_steps():
 
 
 @pytest.mark.parametrize(
-    ("block_bytes", "codec"), [(10, CompressionType.GZIP), (100_000, CompressionType.ZSTD)], ids=["gzip", "only zstd"]
+    ("block_bytes", "value_bytes", "codec"),
+    [
+        (10, 3_000_000, CompressionType.GZIP),
+        (100_000, 3_000_000, CompressionType.ZSTD),
+        (50_000, 100_000, CompressionType.NONE),
+    ],
+    ids=["gzip", "only zstd", "fits without zstd"],
 )
-def test_the_dead_letter_of_a_large_compressed_record_is_compressed_again(block_bytes, codec):
+def test_the_dead_letter_of_a_large_compressed_record_is_compressed_again(block_bytes, value_bytes, codec):
     async def scenario(fake):
         async def handle(record):
             if record.offset == 3:
@@ -594,14 +601,16 @@ def test_the_dead_letter_of_a_large_compressed_record_is_compressed_again(block_
             if record.offset == 4:
                 consumer.stop()
 
-        value = random.Random(0).randbytes(block_bytes) * (3_000_000 // block_bytes)
+        value = random.Random(0).randbytes(block_bytes) * (value_bytes // block_bytes)
         fake.topics["orders"].logs[0].append(build_batch([NewRecord(b"k", value, 1)], compression=codec))
         add(fake, [b"k"])
         dead = fake.add_topic("dead").logs[0]
         async with assigned(fake) as consumer:
             await consumer.run(handle, retries=0, dead_letter_topic="dead")
         (request,) = fake.requests_of(produce.PRODUCE)
-        assert len(request.topic_data[0].partition_data[0].records) < 2**20
+        batch = request.topic_data[0].partition_data[0].records
+        assert len(batch) < 2**20
+        assert unpack_header(batch, 0).compression == codec
         assert (dead.records(), committed(fake)) == ([(b"k", value)], 5)
 
     run(scenario)
