@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple
 from urllib.parse import SplitResult, quote, unquote, urlencode, urlsplit
 
 from client.schemas.format import IMPORTED_BYTES_MAX, IMPORTS_MAX, InvalidSchema
+from client.schemas.subject_names import split
 from cluster.config.values import ConfigError
 from cluster.net.tls_client import https_context
 
@@ -264,7 +265,8 @@ class SchemaRegistry:
 
 def context_of(subject: str) -> str:
     """Return the prefix that names a subject's context, such as `:.dev:`, or "" if there is none."""
-    return subject[: subject.find(":", 1) + 1] if subject.startswith(":.") else ""
+    prefix = subject.removesuffix(split(subject)[1])
+    return prefix if prefix.endswith(":") else ""
 
 
 def _config_path(subject: str) -> str:
