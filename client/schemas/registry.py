@@ -229,32 +229,43 @@ class SchemaRegistry:
     def _request(self, instance: SplitResult, method: str, path: str, body: bytes | None, expected: type) -> Any:
         host = instance.netloc.rpartition("@")[2]
         address = f"{instance.scheme}://{host}{instance.path}"
-        idle = None if self._idle is None else self._idle[instance]
-
-        def exchange(connection: HTTPConnection) -> tuple[int, bytes]:
-            is_kept = False
-            try:
-                connection.request(method, instance.path.rstrip("/") + path, body, self._headers)
-                with connection.getresponse() as response:
-                    data = response.read(_RESPONSE_BYTES_MAX)
-                    if idle is not None and (is_kept := response.isclosed()):
-                        idle.append(connection)
-                    return response.status, data
-            finally:
-                if not is_kept:
-                    connection.close()
-
+        request = method, instance.path.rstrip("/") + path, body
         try:
-            # There may be no idle connection, or the registry may have closed it.
-            with suppress(IndexError, ConnectionError, ssl.SSLEOFError):
-                return _content(address, *exchange((idle or []).pop()), expected)
-            return _content(address, *exchange(self._connection(instance.scheme, host)), expected)
+            if (idle := self._take_idle(instance)) is not None:
+                # The registry may have closed the connection.
+                with suppress(ConnectionError, ssl.SSLEOFError):
+                    return _content(address, *self._exchange(instance, idle, *request), expected)
+            connection = self._connection(instance.scheme, host)
+            return _content(address, *self._exchange(instance, connection, *request), expected)
         except ssl.SSLCertVerificationError as error:
             cause = f"the certificate of the schema registry {address} was rejected: {error.verify_message}"
             raise SchemaRegistryError(f"{cause} -> name the authority that issued the certificate") from None
         except (OSError, HTTPException, UnicodeError) as error:
             cause = f"the schema registry {address} does not respond: {getattr(error, 'strerror', None) or error}"
             raise SchemaRegistryError(f"{cause} -> check the address, and that the registry is running") from None
+
+    def _take_idle(self, instance: SplitResult) -> HTTPConnection | None:
+        """Another thread may take the last connection at any moment, so only `pop` can tell whether one is left."""
+        try:
+            return None if (idle := self._idle) is None else idle[instance].pop()
+        except IndexError:
+            return None
+
+    def _exchange(
+        self, instance: SplitResult, connection: HTTPConnection, method: str, path: str, body: bytes | None
+    ) -> tuple[int, bytes]:
+        """Return the status and the body. The connection is then idle, or closed."""
+        is_kept = False
+        try:
+            connection.request(method, path, body, self._headers)
+            with connection.getresponse() as response:
+                data = response.read(_RESPONSE_BYTES_MAX)
+                if (idle := self._idle) is not None and (is_kept := response.isclosed()):
+                    idle[instance].append(connection)
+                return response.status, data
+        finally:
+            if not is_kept:
+                connection.close()
 
     def _connection(self, scheme: str, host: str) -> HTTPConnection:
         if scheme == "http":
