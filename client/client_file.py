@@ -1,5 +1,6 @@
 """Reads the properties file of any Kafka client, for programs and for tools, and names the variables of settings."""
 
+import re
 from collections.abc import Mapping
 from difflib import get_close_matches
 from pathlib import Path
@@ -58,11 +59,11 @@ class ClientFile(NamedTuple):
 def read_client_file(path: Path, *, is_for_tool: bool = True) -> ClientFile:
     """Raises ConfigError if the file is unreadable, and as `sort_keys` does."""
     try:
-        values = parse_properties(path.read_bytes(), str(path))
+        values = parse_properties(data := path.read_bytes(), str(path))
     except OSError as error:
         raise ConfigError(f"{path} cannot be read: {error.strerror}") from None
     try:
-        return sort_keys(values, is_for_tool=is_for_tool)
+        return sort_keys(values, is_for_tool=is_for_tool, file_data=data)
     except ConfigError as error:
         raise ConfigError(f"{path}: {error}") from None
 
@@ -77,7 +78,7 @@ def own_name(name: str) -> str:
     return _OTHER_NAMES.get(canonical_name(name), canonical_name(name))
 
 
-def sort_keys(values: Mapping[str, str], *, is_for_tool: bool) -> ClientFile:
+def sort_keys(values: Mapping[str, str], *, is_for_tool: bool, file_data: bytes = b"") -> ClientFile:
     """Raises ConfigError, which names every misspelt key and every security key that this client lacks."""
     found, problems = ClientFile({}, []), []
     for name, value in values.items():
@@ -90,8 +91,13 @@ def sort_keys(values: Mapping[str, str], *, is_for_tool: bool) -> ClientFile:
         elif key.startswith(SECURITY_PREFIXES):
             problems.append(f"{name} is not a setting of this client, and may matter for security -> remove it")
         else:
-            # A line of a secret that lacks its continuation is parsed as a key too.
-            found.ignored.append(name if has_form_of_key(name, value) else "a line that is no key")
+            found.ignored.append(name if _is_key(name, value, file_data) else "a line that is no key")
     if problems:
         raise ConfigError("\n".join(problems))
     return found
+
+
+def _is_key(name: str, value: str, file_data: bytes) -> bool:
+    """A line of a secret that lacks its continuation is parsed as a key too. A key has a value, or at least a `=`."""
+    has_sign = re.search(rb"(?m)^[ \t]*%s[ \t]*=" % re.escape(name.encode()), file_data) is not None
+    return has_form_of_key(name, "=" if has_sign else value)

@@ -41,6 +41,11 @@ def test_no_message_shows_a_stray_line_or_a_password_in_an_address(file, caplog)
         assert "hunter2" not in str(raised.value)
 
 
+def test_an_ignored_key_with_an_empty_value_is_named_and_a_stray_line_of_that_form_is_not(file, caplog):
+    load_settings(file(f"{LOGIN}metric.reporters=\n interceptor.classes = \ncorrect.horse\nMIIEvQ="))
+    assert "ignoring metric.reporters, interceptor.classes, a line that is no key, a line that is no key" in caplog.text
+
+
 def test_the_environment_gives_client_keys_and_the_registry_and_other_variables_are_ignored():
     settings = load_settings(
         environment={
