@@ -42,7 +42,7 @@ def _position(ctx: click.Context, param: click.Parameter, value: str | None) -> 
     "--for",
     "audience",
     type=_AUDIENCES,
-    help="Who should handle a dead letter again.  [default: the failed group; ask if other groups read the topic]",
+    help="Which groups process a replayed record.  [default: the failed group; ask if other groups read the topic]",
 )
 @click.option("--error", "errors", multiple=True, metavar="TEXT", help="Only dead letters whose error contains TEXT.")
 @click.option("--origin", metavar="TOPIC", help="Only dead letters from this topic.")

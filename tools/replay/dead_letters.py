@@ -173,7 +173,10 @@ def dead_letter_of(record: ConsumerRecord) -> DeadLetter | None:
 
 @lru_cache(_LAYOUTS_MAX)
 def _layouts(names: tuple[str, ...]) -> list[_Layout]:
-    """The records of a topic mostly have the same names of headers. Of headers with one name, the last counts."""
+    """Find the dead-letter headers by name. If a name is repeated, use its last header.
+
+    The result is cached, because most records of a topic have the same header names.
+    """
     indexes, layouts = {name: index for index, name in enumerate(names)}, []
     for convention in _CONVENTIONS:
         prefix = convention.prefix

@@ -116,7 +116,8 @@ class Choice:
     repeats: bool = False
     #: "send" or "skip", for the records whose entries may be lost. Without it, they are not sent, and keep waiting.
     in_doubt: str | None = None
-    #: Who should handle a dead letter in its origin. None is the failed group, unless that leaves a `Replay.question`.
+    #: Which groups process a dead letter that is sent back to its original topic. None means the group that failed,
+    #: but if other groups read that topic, `Replay.question` asks the user to choose.
     audience: Audience | None = None
 
 

@@ -1,7 +1,8 @@
 """The queues of `run`, which has one job for each record. No I/O.
 
 Records that must run one at a time share a lane. The first job of a lane is ready, running or waiting for a retry, and
-the others wait behind it. Of the ready jobs, the oldest runs first, so that commits advance.
+the others wait behind it. Ready jobs start in the order of their records, because a commit cannot pass an unfinished
+record.
 """
 
 from collections import deque
