@@ -31,7 +31,7 @@ KILLED_NODES = (2, 3)
 #: How long a killed node stays down. The workers go on meanwhile, and the rounds wait.
 DOWN_S = 10
 #: A census of all containers takes seconds, so a run has only this many, all after its warm-up.
-CENSUSES = 15
+CENSUSES = 9
 
 
 def soak(directory, minutes, kill_every_s, settings):
@@ -59,14 +59,20 @@ def soak(directory, minutes, kill_every_s, settings):
 
 def run_rounds(cluster, rounds, figures, duration_s, kill_every_s):
     samples, censuses, victims = [], [], cycle(KILLED_NODES)
-    end_s, kill_s = time.monotonic() + duration_s, time.monotonic() + kill_every_s
-    while (started_s := time.monotonic()) < end_s or len(censuses) < CENSUSES:
+    census_s, kill_s = time.monotonic() + duration_s / 2, time.monotonic() + kill_every_s
+    while True:
+        started_s = time.monotonic()
         rounds.run(len(samples) + 1)
         time.sleep(max(0, started_s + PERIOD_S - time.monotonic()))
         samples.append(figures.take())
-        if time.monotonic() >= end_s - duration_s / 2 * (1 - len(censuses) / CENSUSES):
+        if time.monotonic() >= census_s:
             censuses.append(figures.count_containers())
-        if kill_s <= time.monotonic() < end_s:
+            print(f"{time.strftime('%H:%M:%S')}  census {len(censuses)} of {CENSUSES}", flush=True)
+            if len(censuses) == CENSUSES:
+                return samples, censuses
+            # Only rounds make a leak grow, so a slow census must not take their time.
+            census_s = time.monotonic() + duration_s / 2 / (CENSUSES - 1)
+        if time.monotonic() >= kill_s:
             node_id, kill_s = next(victims), time.monotonic() + kill_every_s
             print(f"{time.strftime('%H:%M:%S')}  killing node {node_id} after round {len(samples)}", flush=True)
             cluster.kill(node_id)
@@ -76,7 +82,6 @@ def run_rounds(cluster, rounds, figures, duration_s, kill_every_s):
             figures.follow(cluster.node(node_id))
             # A long run outlasts the rotation of the logs.
             check_logs(cluster.local.directory)
-    return samples, censuses
 
 
 def main():

@@ -11,13 +11,14 @@ import sys
 import threading
 from collections import Counter, deque
 from contextlib import suppress
+from functools import cache
 from pathlib import Path
 from types import CodeType, CoroutineType, MemberDescriptorType, ModuleType
 
 SIGNAL = signal.SIGRTMIN + 1
 _DIRECTORY_VARIABLE = "BLUMFELD_CENSUS_DIRECTORY"
 _CONTAINERS = (dict, list, set, frozenset, deque)
-_WITHOUT_CONTAINERS = (int, float, str, bytes, CodeType)
+_WITHOUT_CONTAINERS = {type(None), bool, int, float, str, bytes, CodeType}
 
 
 def variables(directory):
@@ -32,8 +33,11 @@ def install():
 
 def _write():
     file = Path(os.environ[_DIRECTORY_VARIABLE], f"census-{os.getpid()}.json")
+    # Collections would double the time.
+    gc.disable()
     # Nodes freeze their objects, which the collector then no longer lists. The modules and tasks lead to those.
     lengths = count([*sys.modules.values(), *gc.get_objects()])
+    gc.enable()
     file.with_suffix(".part").write_text(json.dumps(lengths))
     file.with_suffix(".part").rename(file)
 
@@ -42,20 +46,24 @@ def count(roots):
     """A nested container counts for the holder of the outer one, and a shared one for its first holder."""
     lengths, seen = Counter(), {}
     # A root that is a container is counted only through its holder, which gives it a name.
-    pending = deque((each, "") for each in roots if not issubclass(type(each), (*_CONTAINERS, tuple)))
+    pending = deque([([each for each in roots if not issubclass(type(each), (*_CONTAINERS, tuple))], "")])
     while pending:
-        value, holder = pending.popleft()
-        if id(value) in seen or issubclass(type(value), _WITHOUT_CONTAINERS):
-            continue
-        seen[id(value)] = value
-        if issubclass(type(value), (*_CONTAINERS, tuple)):
-            lengths[holder] += 0 if issubclass(type(value), tuple) else len(value)
-            pending.extend((each, holder) for each in gc.get_referents(value))
-            continue
-        name, attributes = _name(value), _attributes(value)
-        seen[id(attributes)] = attributes
-        pending.extend((each, f"{name}.{key}") for key, each in list(attributes.items()))
-        pending.extend((each, name) for each in gc.get_referents(value))
+        values, holder = pending.popleft()
+        for value in values:
+            if (kind := type(value)) in _WITHOUT_CONTAINERS or id(value) in seen:
+                continue
+            seen[id(value)] = value
+            if issubclass(kind, _CONTAINERS):
+                lengths[holder] += len(value)
+            elif not issubclass(kind, tuple):
+                name, attributes = _name(value), _attributes(value)
+                seen[id(attributes)] = attributes
+                for key, each in list(attributes.items()):
+                    if type(each) not in _WITHOUT_CONTAINERS:
+                        pending.append(((each,), f"{name}.{key}"))
+                pending.append((gc.get_referents(value), name))
+                continue
+            pending.append((gc.get_referents(value), holder))
     return {holder: length for holder, length in lengths.items() if length}
 
 
@@ -72,9 +80,12 @@ def _attributes(value):
     except AttributeError:
         pass
     attributes = {}
-    for slot in (
-        each for kind in type(value).__mro__ for each in vars(kind).values() if type(each) is MemberDescriptorType
-    ):
+    for slot in _slots(type(value)):
         with suppress(AttributeError):
             attributes[slot.__name__] = slot.__get__(value)
     return attributes
+
+
+@cache
+def _slots(kind):
+    return [each for base in kind.__mro__ for each in vars(base).values() if type(each) is MemberDescriptorType]
