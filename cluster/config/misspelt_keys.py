@@ -7,7 +7,7 @@ import re
 from difflib import SequenceMatcher
 from typing import Final
 
-from cluster.config.keys import BROKER_KEYS, TOPIC_KEYS
+from cluster.config.keys import BROKER_KEYS, LISTENER_KEY, TOPIC_KEYS
 from cluster.config.unsupported_keys import is_ignored
 from cluster.config.values import ConfigError
 
@@ -21,7 +21,6 @@ _MET_BY_DEFAULT: Final = re.compile(
     r"(insync\.replicas|min\.isr|replication\.factor)=1$|unclean.*=false$", re.IGNORECASE
 )
 _PROTECTING_KEYS: Final = tuple(name for name in BROKER_KEYS if _PROTECTS.search(name))
-_LISTENER_PREFIX: Final = re.compile(r"listener\.name\.[^.]+\.", re.IGNORECASE)
 #: How similar two names must be for a typing error. Kafka's own keys share long prefixes, so those need more.
 _SIMILARITY_MIN: Final = 0.88
 _SIMILARITY_OF_IGNORED_MIN: Final = 0.95
@@ -32,11 +31,21 @@ def check_spelling(name: str, subject: str, *, startup_value: str = "") -> None:
 
     A node still starts with such a key if its `startup_value` asks for no more than the defaults give.
     """
-    prefix = match[0] if (match := _LISTENER_PREFIX.match(name)) else ""
-    if (rest := name.removeprefix(prefix)) not in BROKER_KEYS and (meant := _meant_key(rest)):
-        if _MET_BY_DEFAULT.search(f"{meant}={startup_value.strip()}"):
+    scoped = LISTENER_KEY.fullmatch(name)
+    rest = scoped["key"] if scoped else name
+    if rest in BROKER_KEYS or not (meant := _meant_key(rest)):
+        return
+    if _MET_BY_DEFAULT.search(f"{meant}={startup_value.strip()}"):
+        return
+    right = name.removesuffix(rest) + meant
+    if scoped and rest.endswith(f".{meant}"):
+        # The key is spelt right, but a variable has turned an underscore of the listener's name into a dot.
+        if startup_value and meant == "sasl.enabled.mechanisms":
+            # The listener still authenticates. Many compose files have this beside the key for all listeners.
             return
-        raise ConfigError(f"{subject} is not a known key, and would have no effect: use {prefix}{meant}, or remove it")
+        listener = name[scoped.start("listener") :].removesuffix(f".{meant}").replace(".", "_")
+        right = f"listener.name.{listener}.{meant} (a variable has __ for an underscore)"
+    raise ConfigError(f"{subject} is not a known key, and would have no effect: use {right}, or remove it")
 
 
 def _meant_key(name: str) -> str | None:

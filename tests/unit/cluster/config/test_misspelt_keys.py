@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from cluster.config.environment import read_environment
+from cluster.config.keys import BROKER_KEYS
 from cluster.config.properties import BrokerProperties
 from cluster.config.values import ConfigError
 from node.runtime.settings import merge_settings
@@ -90,3 +91,24 @@ def test_a_line_of_a_secret_that_lacks_its_continuation_is_not_shown(line):
     (warning,) = BrokerProperties.of(settings.values).warnings
     assert "backslash" in warning
     assert line[:8] not in " ".join((warning, *settings.origins, *settings.warnings))
+
+
+@pytest.mark.parametrize("scope", ["out.", "sasl_ssl.", "out.plain.", "out.oauthbearer.", "out.scram-sha-256."])
+def test_no_key_of_a_listener_or_of_its_mechanism_is_a_near_miss(scope):
+    for key in (each for each in BROKER_KEYS if each.startswith(("ssl.", "sasl."))):
+        name = f"listener.name.{scope}{key}"
+        variable = "KAFKA_" + name.upper().replace("_", "__").replace("-", "___").replace(".", "_")
+        assert read_environment({variable: "x"}).values == {name: "x"}
+
+
+@pytest.mark.parametrize("listener", ["SASL_PLAINTEXT", "SASL_SSL", "PLAINTEXT_HOST", "SASL_PLAINTEXT_HOST"])
+def test_the_mechanisms_of_a_listener_whose_underscore_is_not_doubled_only_warn(listener):
+    """Public compose files have these beside KAFKA_SASL_ENABLED_MECHANISMS, and the listener still authenticates."""
+    values = read_environment({f"KAFKA_LISTENER_NAME_{listener}_SASL_ENABLED_MECHANISMS": "PLAIN"}).values
+    (warning,) = BrokerProperties.of(values).warnings
+    assert "no effect" in warning
+
+
+def test_a_refusal_names_the_listener_whose_underscore_is_not_doubled():
+    with pytest.raises(ConfigError, match=r"use listener\.name\.out_tls\.ssl\.client\.auth \(.* __"):
+        read_environment({"KAFKA_LISTENER_NAME_OUT_TLS_SSL_CLIENT_AUTH": "required"})
