@@ -42,7 +42,7 @@ from cluster.metadata.results import (
     TopicsCreated,
     TopicsDeleted,
 )
-from cluster.metadata.topic_names import CLUSTER_METADATA, check_topic_name
+from cluster.metadata.topic_names import CLUSTER_METADATA, check_topic_name, metric_name
 from controller.config_rules import check_consistency, validate
 from controller.decision import (
     DEFAULT_REPLICATION_FACTOR,
@@ -82,7 +82,7 @@ def decide_create_topics(context: Context, command: CreateTopics) -> Decision:
             _check_name(context, topic.name, created_names)
             created, topic_records = _create_topic(context, topic, _new_topic_id(context, position))
             if context.stamp.rules == 0:
-                created_names[_metric_name(topic.name)] = topic.name
+                created_names[metric_name(topic.name)] = topic.name
         except KafkaError as error:
             results.append(CreatedTopic(name=topic.name, error_code=error.code, error_message=error.message))
             continue
@@ -153,7 +153,7 @@ def _check_name(context: Context, name: str, created_names: Mapping[str, str]) -
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"{name} is reserved for the controllers' metadata log")
     if name in context.image.topic_ids:
         raise KafkaError(ErrorCode.TOPIC_ALREADY_EXISTS, f"Topic '{name}' already exists.")
-    other = created_names.get(_metric_name(name)) or _colliding_topic(context.image, name)
+    other = created_names.get(metric_name(name)) or _colliding_topic(context.image, name)
     if other is not None:
         raise KafkaError(
             ErrorCode.INVALID_TOPIC_EXCEPTION,
@@ -348,17 +348,13 @@ def _new_topic_id(context: Context, position: int) -> Uuid:
     return Uuid(seed)
 
 
-def _metric_name(name: str) -> str:
-    return name.replace(".", "_")
-
-
 def _colliding_topic(image: MetadataImage, name: str) -> str | None:
     """Return an existing topic whose name collides with `name` in metrics, usually without scanning all topics.
 
     If there are several, return the last, because the first 0.1.0 (66422b8) does and all controllers must agree.
     """
-    metric_name = _metric_name(name)
-    pieces = metric_name.split("_")
+    wanted = metric_name(name)
+    pieces = wanted.split("_")
     if len(pieces) <= _PIECES_MAX:
         candidates = (
             pieces[0] + "".join(map("".join, zip(separators, pieces[1:], strict=True)))
@@ -367,7 +363,7 @@ def _colliding_topic(image: MetadataImage, name: str) -> str | None:
         found = [other for other in candidates if other in image.topic_ids]
         if len(found) < 2:
             return found[0] if found else None
-    same = [other for other in image.topic_ids if _metric_name(other) == metric_name]
+    same = [other for other in image.topic_ids if metric_name(other) == wanted]
     return same[-1] if same else None
 
 

@@ -48,3 +48,8 @@ def check_topic_name(name: str) -> None:
         problem = "only ASCII letters, digits, '.', '_' and '-' are allowed"
     shown = name[:NAME_CHARS_MAX]
     raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, f"the topic name {shown!r} is invalid: {problem}")
+
+
+def metric_name(name: str) -> str:
+    """Two topics collide if they have the same result."""
+    return name.replace(".", "_")

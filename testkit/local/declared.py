@@ -2,12 +2,14 @@
 
 from collections.abc import Mapping
 
+from client.admin.admin import ConfigResource, ResourceType
 from client.schemas.registry import SchemaRegistryError
 from client.security.settings import canonical_name
 from cluster.config.values import ConfigError
 from cluster.errors import KafkaError
 from testkit.local.cluster import ClusterError, LocalCluster
 from testkit.local.secure_clients import client_settings
+from tools.changes.settings import config_changes
 from tools.declared.applier import Applier, passwords_for
 from tools.declared.model import Declaration
 from tools.declared.plan import SetPassword, Step
@@ -24,7 +26,8 @@ def apply_to_local(
     """Leave out the services unless the cluster is secured. Raises ClusterError.
 
     A test cluster passes `test_passwords` instead of those that the file names, and its steps need no confirmation.
-    These passwords are always set, because a test may have changed them.
+    These passwords are always set, because a test may have changed them. The declared services and queues also lose
+    the quotas and configs that the file omits.
     """
     login = client_settings(cluster.directory)
     declared = declared.for_brokers(len(cluster.nodes)).without(["services"] if login is None else [])
@@ -48,9 +51,20 @@ def apply_to_local(
                     for name, service in declared.services.items()
                     if service.password
                 ]
+                await _remove_additions(admin, declared)
             await admin.carry_out(plan, passwords_for(plan, declared) if test_passwords is None else test_passwords)
 
     try:
         run_in_thread(apply)
     except (KafkaError, SchemaRegistryError, ConfigError, TimeoutError) as error:
         raise ClusterError(f"the file cannot be applied: {error}") from None
+
+
+async def _remove_additions(admin: Applier, declared: Declaration) -> None:
+    for quota in await admin.describe_client_quotas() if declared.services else ():
+        service = declared.services.get(quota.entity.get("user") or "") if len(quota.entity) == 1 else None
+        if service is not None and (added := quota.limits.keys() - service.quotas.keys()):
+            await admin.alter_client_quotas(quota.entity, dict.fromkeys(added))
+    for name, configs in (await admin.read_configs(ResourceType.GROUP, declared.queues)).items():
+        if added := configs.own.keys() - declared.queues[name].keys():
+            await admin.alter_configs(ConfigResource(ResourceType.GROUP, name), config_changes(dict.fromkeys(added)))

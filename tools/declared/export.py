@@ -23,7 +23,7 @@ from cluster.security.scram import ScramMechanism
 from tools.declared.file import check_subject_name, read_service
 from tools.declared.grant_lines import service_fields
 from tools.declared.state import Configs, Security, StateReader
-from tools.declared.subjects import TypedSchema, conflicts_of, in_threads, parse_stored
+from tools.declared.subjects import TypedSchema, conflicts_of, in_threads, mode_of, parse_stored
 from tools.declared.yaml_nodes import read_yaml
 from tools.names import check_name
 from tools.security.quotas import entity_text
@@ -165,7 +165,9 @@ def _subjects(registry: SchemaRegistry, directory: str, export: Export) -> dict[
 
     imports = {name: {key for each in found[name][1] for key in references_of(each).values()} for name in names}
     found = {name: found[name] for name in _with_declarable_imports(imports, positions.keys(), export)}
-    export.left_out += [text for each in in_threads(lambda name: _extras(registry, name), found) for text in each]
+    mode = mode_of(registry)
+    export.left_out += _changed_defaults(registry, mode)
+    export.left_out += [text for each in in_threads(lambda name: _extras(registry, name, mode), found) for text in each]
     subjects, stems = {}, set[str]()
     for name, (level, versions, breaking) in found.items():
         stem, schemas = _unique(re.sub(r"[^\w.-]+", "_", name, flags=re.ASCII)[:_STEM_CHARS_MAX], stems), list[Any]()
@@ -198,7 +200,19 @@ def _with_declarable_imports(
             del left[name]
 
 
-def _extras(registry: SchemaRegistry, name: str) -> list[str]:
+def _changed_defaults(registry: SchemaRegistry, mode: str) -> list[str]:
+    """Describe how the registry's own level and `mode` differ from those of a new registry."""
+    changed = [] if mode in ("", "READWRITE") else [f"the registry's mode {mode}"]
+    try:
+        if (level := registry.compatibility()) != "BACKWARD":
+            changed.append(f"the registry's default compatibility level {level}")
+    except SchemaRegistryError as error:
+        if error.status != 403:
+            raise
+    return changed
+
+
+def _extras(registry: SchemaRegistry, name: str, default_mode: str) -> list[str]:
     """Describe what the subject and its latest version have beyond a level and a schema."""
     path, config = quote(name, safe=""), {}
     latest = registry._call("GET", f"/subjects/{path}/versions/latest", dict)
@@ -209,6 +223,8 @@ def _extras(registry: SchemaRegistry, name: str) -> list[str]:
             raise
     extras = [noun for key, noun in _VERSION_FIELDS.items() if latest.get(key)]
     extras += [f"setting {key}" for key in _CONFIG_FIELDS if config.get(key)]
+    if (mode := mode_of(registry, name)) not in ("", default_mode or "READWRITE"):
+        extras.append(f"mode {mode}")
     return [f"the {each} of the subject {name!r}" for each in extras]
 
 

@@ -5,12 +5,13 @@ A plan depends only on the two, so after an interruption the next plan has exact
 
 import shlex
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import NamedTuple
 
 from client.admin.admin import ConfigResource, ResourceType
 from client.network.metadata import TopicMetadata
 from client.wording import count
+from cluster.metadata.topic_names import metric_name
 from cluster.security.acls import WILDCARD, Acl, PatternType, Permission
 from cluster.security.principals import user
 from tools.declared.model import Declaration, Service, Topic
@@ -40,6 +41,7 @@ class _Guarded(NamedTuple):
 
 def plan_cluster(declared: Declaration, state: ClusterState) -> Plan:
     plan = Plan(omitted=[f"topic {name}" for name in state.topics if name not in declared.topics])
+    plan.refusals += _collisions(name for name in declared.topics if name not in state.topics)
     for name, topic in declared.topics.items():
         if name in state.topics:
             _plan_partitions(plan, name, topic, state.topics[name])
@@ -53,6 +55,14 @@ def plan_cluster(declared: Declaration, state: ClusterState) -> Plan:
     if declared.services:
         _plan_services(plan, declared.services, state.security)
     return plan
+
+
+def _collisions(new_topics: Iterable[str]) -> Iterator[str]:
+    """The cluster validates a name only against the topics that exist."""
+    first_names: dict[str, str] = {}
+    for name in new_topics:
+        if (first := first_names.setdefault(metric_name(name), name)) != name:
+            yield f"topics {first} and {name} collide, because '.' and '_' are the same in metric names -> rename one"
 
 
 def _creation_text(topic: Topic) -> str:

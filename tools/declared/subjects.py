@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import Final, TypeVar
+from typing import TYPE_CHECKING, Final, TypeVar, cast
 from urllib.parse import quote
 
 from client.schemas import format as formats
@@ -10,6 +10,9 @@ from client.schemas.format import InvalidSchema, Schema
 from client.schemas.registry import SchemaReference, SchemaRegistry, SchemaRegistryError, SchemaText, SchemaVersion
 from tools.declared.model import Reference, SchemaFile, Subject
 from tools.declared.plan import Plan, RegisterSchema, SetCompatibility, Step
+
+if TYPE_CHECKING:
+    from client.schemas.protobuf.schema import ProtobufSchema
 
 T = TypeVar("T")
 R = TypeVar("R")
@@ -87,7 +90,7 @@ class Subjects:
             plan.omitted.append(f"subject {name}: the newer version {', '.join(map(str, newer))}")
         if missing or subject.compatibility:
             self._plan_versions(plan, name, missing, versions)
-        mode = self._mode(name) if plan.steps else ""
+        mode = mode_of(self.registry, name) if plan.steps else ""
         if any(isinstance(each.action, _FORBIDDEN.get(mode, ())) for each in plan.steps):
             plan.refusals.append(
                 f"subject {name} has the mode {mode}, which forbids these steps -> set the mode READWRITE in the "
@@ -110,16 +113,6 @@ class Subjects:
         if contents and any(each != contents[-1] for each in contents[contents.index(contents[-1]) :]):
             return f"lists the schema of {self._file(missing[-1]).name} again, which adds no version -> {advice}"
         return None
-
-    def _mode(self, name: str) -> str:
-        """Return nothing if the registry has no modes, or does not tell them to this user."""
-        try:
-            found = self.registry._call("GET", f"/mode/{quote(name, safe='')}", dict, defaultToGlobal="true")
-        except SchemaRegistryError as error:
-            if error.is_outage:
-                raise
-            return ""
-        return str(found.get("mode"))
 
     def _plan_versions(self, plan: Plan, name: str, missing: Sequence[Reference], versions: Sequence[int]) -> None:
         level = present = self.registry.compatibility(name)
@@ -154,11 +147,28 @@ class Subjects:
         if (text := self._text_of(schema)) is None:
             return
         try:
-            self._versions[schema] = self.registry.look_up(schema.subject, text).version
+            found = self.registry.look_up(schema.subject, text)
         except SchemaRegistryError as error:
             # The validation reports an invalid schema.
             if error.status not in (404, 422):
                 raise
+            return
+        is_last = schema.position == len(self._declared[schema.subject].schemas) - 1
+        if not (is_last and self._has_other_indexes(schema, found)):
+            self._versions[schema] = found.version
+
+    def _has_other_indexes(self, schema: Reference, found: SchemaVersion) -> bool:
+        """A lookup can return a version that numbers the nested messages differently, where a registration adds one."""
+        if found.schema.schema_type != "PROTOBUF" or "map" not in found.schema.text:
+            return False
+        try:
+            own, stored = (
+                cast("ProtobufSchema", each) for _, each in (self._parse(schema), parse_stored(self.registry, found))
+            )
+        except InvalidSchema:
+            return False
+        # For the other files, the lookup fails instead.
+        return not own.may_have_nested_records and own.indexes() != stored.indexes()
 
     def _ask(self, name: str, text: SchemaText) -> list[str]:
         conflicts = None
@@ -209,6 +219,18 @@ class Subjects:
 
     def _file(self, schema: Reference) -> SchemaFile:
         return self._declared[schema.subject].schemas[schema.position]
+
+
+def mode_of(registry: SchemaRegistry, subject: str = "") -> str:
+    """Return the mode of a subject, or the default. Return nothing if the registry has no modes, or hides them."""
+    path = f"/mode/{quote(subject, safe='')}" if subject else "/mode"
+    try:
+        found = registry._call("GET", path, dict, defaultToGlobal="true")
+    except SchemaRegistryError as error:
+        if error.is_outage:
+            raise
+        return ""
+    return str(found.get("mode"))
 
 
 def parse_stored(registry: SchemaRegistry, version: SchemaVersion) -> TypedSchema:

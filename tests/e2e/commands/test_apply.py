@@ -133,6 +133,7 @@ def test_after_an_interruption_a_second_run_completes_the_work_and_a_third_chang
     [
         ({"topics": {"new": None, "z": {"configs": {"retention.msec": 1}}}}, "retention.msec", 1),
         ({"topics": {"new": None, "z": {"replicas": 2}}}, "INVALID_REPLICATION_FACTOR z", 1),
+        ({"topics": {"new": None, "a.b": {"partitions": 2000}, "a_b": None}}, "a.b and a_b collide", 1),
         ({"queues": {"z": {"configs": {"share.delivery.count.limit": "many"}}}}, "share.delivery.count.limit", 1),
         ({"services": {"z": {"quotas": {"connection_creation_rate": 1}}}}, "connection_creation_rate", 1),
         ({"services": {"z": {"password": {"variable": "UNSET"}}}}, "set the variable UNSET", 2),
@@ -173,6 +174,22 @@ def test_a_registration_without_the_declared_effect_is_no_success(cluster, tmp_p
         (tmp_path / f"{name}.avsc").write_text(text)
     file = {"subjects": {"respelt": {"compatibility": "NONE", "schemas": ["a.avsc", "b.avsc", "c.avsc"]}}}
     assert "has c.avsc as version 1" in blumfeld(cluster, "apply f.yaml", file, 1).output
+
+
+@pytest.mark.parametrize("field", ["", "N n = 2;"])
+def test_a_file_that_moves_its_map_behind_a_nested_message_is_registered(cluster, tmp_path, field):
+    """Java's serializer has registered the earlier file, in which the map's entry message has the index 0."""
+    entry = "message MEntry { option map_entry = true; string key = 1; int32 value = 2; }"
+    earlier = f'syntax = "proto3"; message A {{ repeated MEntry m = 1; {field} {entry} message N {{}} }}'
+    edited = f'syntax = "proto3"; message A {{ message N {{}} map<string, int32> m = 1; {field} }}'
+    registry, name = registry_of(cluster), f"moved-{len(field)}"
+    earlier_id = registry.register(name, SchemaText("PROTOBUF", earlier))
+    (tmp_path / "a.proto").write_text(edited)
+    blumfeld(cluster, "apply f.yaml", {"subjects": {name: {"schemas": "a.proto"}}})
+    versions = registry.versions(name)
+    assert registry.look_up(name, SchemaText("PROTOBUF", edited)).id != earlier_id
+    blumfeld(cluster, "apply f.yaml --check")
+    assert registry.versions(name) == versions
 
 
 def test_a_queue_that_the_user_cannot_list_counts_as_existing(cluster, tmp_path):
@@ -218,13 +235,20 @@ def test_an_export_names_what_it_leaves_out_and_apply_takes_the_rest(cluster):
     registry.delete("gone")
     registry._call("POST", "/subjects/owned/versions", dict, {"schema": avro(), "metadata": {"properties": {"a": "b"}}})
     registry._call("PUT", "/config/%3C%3C", dict, {"normalize": True})
+    registry.set_compatibility("", "FULL")
+    registry._call("PUT", "/mode/owned", dict, {"mode": "READWRITE"})
+    registry._call("PUT", "/mode", dict, {"mode": "READONLY"})
     left_out = json.loads(blumfeld(cluster, "export new/directory/f.yaml --format json").stdout)["left_out"]
     assert sorted(each.partition(",")[0] for each in left_out) == [
         "the metadata of the subject 'owned'",
+        "the mode READWRITE of the subject 'owned'",
+        "the registry's default compatibility level FULL",
+        "the registry's mode READONLY",
         "the setting normalize of the subject '<<'",
         *(f"the subject {name!r}" for name in ("circle-a", "circle-b", "importer", "own", "space ")),
     ]
     assert "has everything" in blumfeld(cluster, "apply new/directory/f.yaml --check").output
+    cluster.reset()
 
 
 def test_check_has_its_own_exit_code_and_a_shorter_retention_says_what_it_removes(cluster):

@@ -15,12 +15,15 @@ topics:
   orders: {partitions: 2, replicas: 3, configs: {min.insync.replicas: 2}}
 services:
   shop: {write: orders, password: {variable: SHOP_PASSWORD}}
+queues:
+  jobs: {configs: {share.delivery.count.limit: 3}}
 subjects:
   orders-value: {schemas: order.avsc}
 """
 TESTS = """
 import pytest
-from blumfeld import AclFilter, KafkaError, NewScramCredential, ScramMechanism
+from blumfeld import AclFilter, ConfigChange, ConfigResource, KafkaError, NewScramCredential, ResourceType
+from blumfeld import ScramMechanism
 from blumfeld.sync import Admin, Producer
 
 pytestmark = pytest.mark.blumfeld(nodes=1, secure=True)
@@ -36,6 +39,11 @@ def test_each_test_finds_the_declared_state(blumfeld_clean, turn):
     [denial] = blumfeld_clean.denials()
     assert 'add to the service shop in blumfeld.yaml:  write: ["bills"]' in str(denial)
     with Admin(blumfeld_clean.administrator.settings) as admin:
+        jobs, key = ConfigResource(ResourceType.GROUP, "jobs"), "share.auto.offset.reset"
+        assert admin.describe_client_quotas() == []
+        assert [each.value for each in admin.describe_configs([jobs], names=[key])[jobs]] == ["earliest"]
+        admin.alter_client_quotas({"user": "shop"}, {"consumer_byte_rate": 1})
+        admin.alter_configs(jobs, [ConfigChange(key, "latest")])
         admin.create_partitions("orders", 3)
         admin.delete_acls([AclFilter(principal="User:shop")])
         for mechanism in ScramMechanism:
