@@ -86,14 +86,18 @@ class ReplicaDefaults:
 
         Without `after`, all topics are checked: a controller of an earlier release may have changed any of them.
         """
+        values = _values_of_brokers(image)
+        # An upgraded cluster has not followed such files so far.
+        files_ask_for_more = any(each not in (None, "1") for each in values)
         must_raise = (
             len(image.brokers) >= SAFE_REPLICA_COUNT
             and image.cluster_value(MIN_INSYNC_REPLICAS) == "1"
-            and not self._is_set_by_user(image)
+            and not self._is_set_for_controllers(image)
+            and (files_ask_for_more or not any(values))
             # Whether the key follows the brokers' files is settled when the first of them enters service.
-            and (FILE_DEFAULTS in image.configs[_CLUSTER] or not _values_of_brokers(image))
+            and (FILE_DEFAULTS in image.configs[_CLUSTER] or not values)
         )
-        applies = must_raise or self._spares_two_replicas(image)
+        applies = (must_raise and not files_ask_for_more) or self._spares_two_replicas(image)
         resources = [
             ConfigChanges(resource_type=ResourceType.TOPIC, resource_name=name, changes=(change,))
             for name in (image.topic_ids if must_raise or after is None else _topics_of(image, after))
@@ -101,8 +105,9 @@ class ReplicaDefaults:
         ]
         if must_raise:
             change = _set(MIN_INSYNC_REPLICAS, str(SAFE_MIN_ISR))
-            if MIN_INSYNC_REPLICAS in image.cluster_value(FILE_DEFAULTS).split(",") and _values_of_brokers(image):
-                # A key that is set no longer follows the brokers' files. One that is removed takes the stamp's value.
+            if files_ask_for_more or (values and MIN_INSYNC_REPLICAS in image.cluster_value(FILE_DEFAULTS).split(",")):
+                # A key that is set does not follow the brokers' files. One that is removed takes the highest of their
+                # values and the stamp's.
                 change = _UNSET
             changes = (change, _set(MIN_ISR_SOURCE, _BY_DEFAULT))
             resources.append(ConfigChanges(resource_type=ResourceType.BROKER, resource_name="", changes=changes))
@@ -130,19 +135,15 @@ class ReplicaDefaults:
         )
 
     def _is_raised(self, image: MetadataImage) -> bool:
-        return _has_raised_value(image) and not self._is_set_by_user(image)
+        return _has_raised_value(image) and not (self._is_set_for_controllers(image) or any(_values_of_brokers(image)))
 
     def _spares_two_replicas(self, image: MetadataImage) -> bool:
         """Return whether the cluster's value is still the raised one, and no file asks for more than 1."""
         values = (self._min_isr, *_values_of_brokers(image))
         return _has_raised_value(image) and all(each in (None, 1, "1") for each in values)
 
-    def _is_set_by_user(self, image: MetadataImage) -> bool:
-        return (
-            self._min_isr is not None
-            or image.cluster_value(MIN_ISR_SOURCE) == _BY_CLIENT
-            or any(_values_of_brokers(image))
-        )
+    def _is_set_for_controllers(self, image: MetadataImage) -> bool:
+        return self._min_isr is not None or image.cluster_value(MIN_ISR_SOURCE) == _BY_CLIENT
 
 
 def _has_raised_value(image: MetadataImage) -> bool:

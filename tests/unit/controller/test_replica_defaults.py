@@ -7,7 +7,7 @@ import pytest
 from cluster.metadata.cluster_state import MIN_ISR_SOURCE
 from cluster.metadata.commands import CreateTopics, NewTopic
 from cluster.metadata.image import MetadataImage
-from cluster.metadata.records import ResourceType
+from cluster.metadata.records import BrokerSetup, FileDefault, ResourceType
 from controller.replica_defaults import BROKERS_WAIT_MS, LONE_CONTROLLER_WAIT_MS, ReplicaDefaults
 from tests.unit.broker.api.rig import cluster_image, partition_image
 
@@ -42,6 +42,19 @@ def test_a_new_active_controller_corrects_the_topics_that_an_earlier_release_has
 def test_the_value_is_set_if_no_broker_passes_its_file_on_any_more():
     image = image_with({}, **{"blumfeld.defaults.from.files": MIN_ISR})
     assert changes(defaults().next_change(image, DEFAULT_TOPIC)) == {"": "2"}
+
+
+@pytest.mark.parametrize(
+    ("values", "expected"), [("222", {"": None}), ("113", {"": None}), ("2--", {"": None}), ("1-1", None)]
+)
+def test_brokers_whose_files_ask_for_more_do_not_keep_an_upgraded_cluster_at_1(values, expected):
+    """The removal of the key makes it follow the files. In an earlier release, the cluster has ignored them."""
+    image = image_with({"two": (1, 2)}, **{"blumfeld.defaults.from.files": ""})
+    setups = (BrokerSetup(defaults=(FileDefault(key=MIN_ISR, value=each.strip("-") or None),)) for each in values)
+    image = replace(image, brokers={key: replace(each, setup=next(setups)) for key, each in image.brokers.items()})
+    change = defaults().next_change(image, DEFAULT_TOPIC)
+    assert (change and changes(change)) == expected
+    assert defaults(min_isr=1).next_change(image, DEFAULT_TOPIC) is None
 
 
 def test_the_value_of_the_controllers_file_stays():
