@@ -145,6 +145,20 @@ class HealthReporter:
             **self._counts(),
         )
 
+    def has_backlog(self) -> bool | None:
+        """Whether a partition that is not paused has unfinished records. None until an assignment has been fetched."""
+        statuses, next_offsets = self.fetcher.statuses(), self.ready.next_offsets()
+        now_ms, session = self.clock.now_ms(), self.commits.session
+        is_known = bool(statuses) or session is None or session.state(now_ms) == "stable"
+        for partition, status in statuses.items():
+            if not status.is_paused:
+                position = next_offsets.get(partition, status.position)
+                # A full buffer stops the fetches, so its partition's lag may be unknown.
+                if status.is_buffered or self._partition(partition, status, position, now_ms).lag:
+                    return True
+                is_known &= status.fetched_ms is not None
+        return False if is_known else None
+
     def _partition(
         self, partition: TopicPartition, status: FetchStatus, position: int | None, now_ms: int
     ) -> PartitionHealth:

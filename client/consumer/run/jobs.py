@@ -73,6 +73,8 @@ class Failures:
     was_unexplained: bool = False
     #: Whether the job is retried without a limit, so that no dead letter will show its failures.
     is_unlimited: bool = False
+    #: When the latest backoff ends.
+    retry_ms: int = 0
     #: The numbers of recoveries and of handled records at the latest failure.
     recoveries: int = 0
     handled_records: int = 0

@@ -168,8 +168,8 @@ class Scheduler(ABC):
         delay_ms = round(backoff_ms(failures.total, options.backoff_ms, options.backoff_max_ms, chance))
         failures.is_unlimited = is_held or failure is Failure.OUTAGE
         least_ms = _UNLIMITED_BACKOFF_MS_MIN if failures.is_unlimited else 0
-        due_ms = now_ms + max(least_ms, min(delay_ms, options.backoff_max_ms))
-        heappush(self._retries, (due_ms, job.number, is_held, job))
+        failures.retry_ms = now_ms + max(least_ms, min(delay_ms, options.backoff_max_ms))
+        heappush(self._retries, (failures.retry_ms, job.number, is_held, job))
         return AfterFailure.HOLD if is_held else AfterFailure.RETRY
 
     def _count_retry(self, job: Job) -> None:

@@ -13,7 +13,6 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from client.config import ConsumerConfig
-from client.consumer.health import ConsumerHealth
 from client.consumer.record_reader import ConsumerRecord
 from client.consumer.run.batch_scheduler import BatchScheduler
 from client.consumer.run.handlers import Handler, UnusableHandler
@@ -75,7 +74,6 @@ class Polled(Protocol):
     def assignment(self) -> frozenset[TopicPartition]: ...
     def poll(self, timeout_ms: int, *, max_records: int = ...) -> Awaitable[list[ConsumerRecord[Any, Any]]]: ...
     def wakeup(self) -> None: ...
-    def health(self) -> ConsumerHealth: ...
     def consumed(self) -> dict[TopicPartition, OffsetAndMetadata]: ...
     def commit_async(self, offsets: None, callback: Callable[..., None]) -> None: ...
 
@@ -91,6 +89,7 @@ class Worker:
         handler: Handler,
         options: RunOptions,
         stalls: Stalls,
+        has_backlog: Callable[[], bool | None],
     ) -> None:
         self._consumer = consumer
         self._cluster = cluster
@@ -99,6 +98,7 @@ class Worker:
         self._handler = handler
         self._options = options
         self._stalls = stalls
+        self._has_backlog = has_backlog
         self._totals = totals = stalls.totals
         self.takes_batches = (batching := options.batching) is not None
         self._scheduler: Scheduler = (
@@ -289,7 +289,8 @@ class Worker:
             now_ms = self._clock.now_ms()
             outcome = self._scheduler.on_failed(job, failure, now_ms, self._cluster.rng.random())
             is_given_up = outcome is AfterFailure.GIVE_UP
-            self._stalls.on_failure(now_ms, f"{job.place}: {describe_exception(error)}", is_given_up=is_given_up)
+            cause, retry_ms = f"{job.place}: {describe_exception(error)}", job.failures.retry_ms if job.failures else 0
+            self._stalls.on_failure(now_ms, retry_ms, cause, is_given_up=is_given_up)
             if is_given_up:
                 await self._give_up(job, error)
                 if failure is Failure.UNEXPLAINED and self._totals.dead_letters_in_a_row:
@@ -362,7 +363,7 @@ class Worker:
             self.has_ended = True
             if self._report_timer is not None:
                 self._report_timer.cancel()
-            self._stalls.on_run_ended()
+            self._stalls.on_run_ended(self._clock.now_ms())
             for job in self._scheduler.running:
                 log.warning(
                     "run() is ending while the handler is still running for %s, so the record will be read again -> %s",
@@ -414,12 +415,12 @@ class Worker:
         for job, error in islice(self._overdue_jobs(), _OVERDUE_WARNINGS_MAX):
             self._cluster.problems.warn(("overdue", job.number), str(error))
 
-    def _is_reading_stuck(self) -> bool:
+    def _is_reading_stuck(self) -> bool | None:
         """Reading past aborted records, or past those that were replayed for other groups, is progress too."""
         before, self._consumed = self._consumed, self._consumer.consumed()
-        if before != self._consumed:
+        if any(at.offset != before.get(partition, at).offset for partition, at in self._consumed.items()):
             return False
-        return any(each.lag and not each.is_paused for each in self._consumer.health().partitions.values())
+        return self._has_backlog()
 
     def _stall(self) -> KafkaError | None:
         advice = _HOLDING_ADVICE if self._scheduler.is_holding else "fix the cause of that exception"

@@ -49,7 +49,8 @@ def test_the_port_serves_the_snapshot_and_the_metrics_until_the_run_ends():
             status, body = get(port, "/health")
             assert (status, json.loads(body).keys()) == (200, consumer.health().to_dict().keys())
             add(fake, [b"k"])
-            await until(lambda: consumer.trouble)
+            # On a busy machine, `get` may have blocked the loop for so long that this is the first trouble.
+            await until(lambda: "none has succeeded" in str(consumer.trouble))
             status, body = get(port, "/health?verbose")
             health = json.loads(body)
             assert (status, health["healthy"], "none has succeeded" in health["trouble"]) == (503, False, True)

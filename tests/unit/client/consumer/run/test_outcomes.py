@@ -1,18 +1,20 @@
 """What `run` and `run_batches` make of bad records and outages, and what their health says meanwhile."""
 
 import asyncio
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from random import Random
 
 import pytest
 
-from client import BadRecord, RebalanceListener, RetryLater, SchemaRegistryError
+from client import BadRecord, KafkaError, RebalanceListener, RetryLater, SchemaRegistryError
 from client.replay_headers import headers_for_group
 from cluster.errors import ErrorCode
 from cluster.records.record import NewRecord, build_batch, build_empty_batch
 from cluster.wire.messages.groups import SYNC_GROUP, SyncGroupResponse
 from tests.unit.client.consumer.rig import A, B
 from tests.unit.client.consumer.run.rig import QUIET, block_loop, new_consumer, run, until
+
+SLOW_RETRIES = {"retry_backoff_ms": 500, "retry_backoff_max_ms": 1000}
 
 
 class Shop:
@@ -487,12 +489,14 @@ def test_one_bad_record_on_a_quiet_topic_is_no_trouble(in_shop):
     in_shop(scenario)
 
 
-def test_one_failure_of_a_slow_handler_is_no_trouble(in_shop):
+@pytest.mark.parametrize("failure_count", [1, 3])
+def test_a_short_outage_of_a_slow_handler_is_no_trouble(in_shop, failure_count):
     async def scenario(shop):
         shop.outage, shop.after_s = OSError, 20
         shop.write(1)
         async with shop.working():
-            await until(lambda: shop.consumer.health().retried_records)
+            await until(lambda: shop.calls == failure_count)
+            await asyncio.sleep(2 * shop.before_s)
             shop.outage = None
             assert (await shop.troubles(22), shop.handled) == ({False}, [0])
 
@@ -543,6 +547,80 @@ def test_a_listener_that_hangs_is_trouble_after_stall_ms(in_shop, method):
             assert seen == ({False}, {False, True}, {True})
             await until(lambda: len(shop.handled) == 2)
             assert consumer.trouble is None
+
+    in_shop(scenario)
+
+
+def test_a_listener_that_hangs_is_also_trouble_while_the_lag_is_unknown(in_shop):
+    """Partitions with full buffers are not fetched, so no missing response shows the broker that is down."""
+
+    async def scenario(shop):
+        listener, released = RebalanceListener(), asyncio.Event()
+        listener.on_partitions_assigned = lambda _partitions: released.wait()
+        shop.write(2)
+        async with shop.working({"max_partition_fetch_bytes": 1} | SLOW_RETRIES, listener) as consumer:
+            await asyncio.sleep(3)
+            coordinator_id = consumer._commits.coordinator.node_id
+            broker = next(each for node_id, each in shop.fake.brokers.items() if node_id != coordinator_id)
+            await broker.stop()
+            await asyncio.sleep(29)
+            seen = await shop.troubles(10)
+            await broker.start()
+            released.set()
+        assert seen == {True}
+
+    in_shop(scenario)
+
+
+@pytest.mark.parametrize(("listener_s", "sync_s", "is_trouble"), [(8, 2, True), (0, 45, False)])
+def test_a_stall_adds_up_over_rebalances_but_only_while_the_member_has_partitions(listener_s, sync_s, is_trouble):
+    async def scenario(fake):
+        async def sync_slowly(*arguments):
+            await asyncio.sleep(sync_s)
+            return sync(*arguments)
+
+        shop, sync, listener = Shop(fake, "run"), fake.groups.handlers[SYNC_GROUP], RebalanceListener()
+        listener.on_partitions_assigned = lambda _partitions: asyncio.sleep(listener_s)
+        fake.groups.handlers[SYNC_GROUP], shop.after_s, seen = sync_slowly, 2, set()
+        fake.add_topic("returns")
+        shop.write(200, key=b"k")
+        async with shop.working({"session_timeout_ms": 60_000}, listener) as consumer:
+            for topics in [["orders", "returns"], ["orders"]] * (3 if is_trouble else 1):
+                await until(lambda: consumer.assignment)
+                seen |= await shop.troubles(3)
+                consumer.subscribe(topics, listener)
+                await until(lambda: not consumer.assignment)
+                seen |= await shop.troubles(sync_s - 1)
+            assert (True in seen, not shop.handled) == (is_trouble, is_trouble)
+            await until(lambda: shop.handled)
+            assert consumer.trouble is None
+
+    run(scenario)
+
+
+@pytest.mark.parametrize(("dead_letter_topic", "trouble_s"), [(None, 32), ("missing", 4)])
+def test_a_run_that_is_started_again_after_each_failure_is_trouble(in_shop, dead_letter_topic, trouble_s):
+    async def scenario(shop):
+        async def keep_running():
+            while not consumer.is_stopped:
+                with suppress(BadRecord, KafkaError):
+                    await getattr(consumer, shop.method)(shop.handle, dead_letter_topic=dead_letter_topic)
+
+        shop.before_s, shop.outage = 25, BadRecord
+        shop.write(1)
+        async with new_consumer(shop.fake, allow_auto_create_topics=False, **QUIET | SLOW_RETRIES) as consumer:
+            shop.consumer = consumer
+            consumer.subscribe("orders")
+            task = asyncio.create_task(keep_running())
+            await asyncio.sleep(trouble_s)
+            seen = await shop.troubles(45)
+            shop.before_s, shop.outage = 0, None
+            shop.fake.add_topic("missing")
+            await until(lambda: shop.handled)
+            seen = seen, consumer.trouble
+            consumer.stop()
+            await task
+        assert seen == ({True}, None)
 
     in_shop(scenario)
 
@@ -613,7 +691,7 @@ def test_the_lag_is_unknown_while_no_broker_tells_the_end_of_the_partition(in_sh
             await asyncio.sleep(time_s)
             return [each.lag for each in consumer.health().partitions.values()]
 
-        async with shop.working({"retry_backoff_ms": 500, "retry_backoff_max_ms": 1000}) as consumer:
+        async with shop.working(SLOW_RETRIES) as consumer:
             await asyncio.sleep(2)
             consumer.pause(*[A, B] * is_paused)
             assert await lags_after(20) == [0, 0]
