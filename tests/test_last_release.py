@@ -34,7 +34,7 @@ STEPS = [
         "of a repeated option, only the last value counted",
         "tests/e2e/test_rest_proxy.py",
         '"-p", "1", *options',
-        '*(options or ("-p", "1"))',
+        '*(() if "-p" in options else ("-p", "1")), *options',
     ),
     (
         "`close` and `unsubscribe` committed the last records",
