@@ -28,18 +28,15 @@ async def _connected(target: Target) -> AsyncIterator[TopicAdmin]:
             raise CommandFailed(one_line(str(error))) from None
 
 
-def _wait_ms(target: Target) -> int:
-    return target.timeout_ms if target.is_timeout_given else _WAIT_MS
-
-
 async def wait(target: Target, group: str, members: int | None, topics: Sequence[str], *, consumed: bool) -> None:
     async with _connected(target) as admin:
         if consumed:
-            read = await groups.wait_until_consumed(admin, replace(target, timeout_ms=_wait_ms(target)), group, topics)
+            patient = replace(target, timeout_ms=target.timeout_or(_WAIT_MS))
+            read = await groups.wait_until_consumed(admin, patient, group, topics)
             if not topics:
                 echo(one_line(f"waited only for the topics that {group} shows: {', '.join(sorted(read))}"), err=True)
         else:
-            await groups.wait_for_members(admin, group, members, _wait_ms(target))
+            await groups.wait_for_members(admin, group, members, target.timeout_or(_WAIT_MS))
 
 
 async def evict(target: Target, group: str, members: Sequence[str]) -> None:
@@ -59,13 +56,13 @@ async def clear(target: Target, topics: Sequence[str]) -> None:
 
 async def compact(target: Target, topic: str) -> None:
     async with _connected(target) as admin:
-        await admin.compact(topic, _wait_ms(target))
+        await admin.compact(topic, target.timeout_or(_WAIT_MS))
     echo(f"compacted {topic}")
 
 
 async def reset_cluster(registry: RegistryTarget, *, keep_topics: bool) -> None:
     async with _connected(registry.target) as admin:
-        target = replace(registry.target, timeout_ms=_wait_ms(registry.target))
+        target = replace(registry.target, timeout_ms=registry.target.timeout_or(_WAIT_MS))
         if warning := await reset(admin, registry.open, target, keep_topics=keep_topics):
             echo(f"warning: {one_line(warning)}", err=True)
     echo(f"deleted all groups{' and records' if keep_topics else ', topics and subjects'}")

@@ -10,6 +10,8 @@ from cluster.config.values import Key
 #: A short connect timeout leaves time to try another broker if the first is frozen or gone.
 _CONNECT_TIMEOUT_MS_MAX: Final = 3_000
 _REQUEST_TIMEOUT_MS_MAX: Final = 30_000
+#: A new cluster holds back a topic for up to 25 s, while more brokers may be starting.
+_CREATION_TIMEOUT_MS: Final = 30_000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -24,6 +26,15 @@ class Target:
     file_settings: dict[str, str] = field(default_factory=dict, repr=False)
     #: True if the user passed --timeout.
     is_timeout_given: bool = False
+
+    def timeout_or(self, default_ms: int) -> int:
+        """Return the user's --timeout, or the default of a step that takes longer than a request."""
+        return self.timeout_ms if self.is_timeout_given else default_ms
+
+    @property
+    def creation_timeout_ms(self) -> int:
+        """The time for creating a topic with the cluster's default replicas."""
+        return self.timeout_or(_CREATION_TIMEOUT_MS)
 
     def with_options(self, settings: Mapping[str, str]) -> "Target":
         """Return the target with the settings of a command's own options, which override -X and the file."""

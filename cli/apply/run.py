@@ -83,6 +83,7 @@ class _Attempt:
     async def run(self, confirmed: Collection[str]) -> Plan:
         target = self._registry.target
         async with Applier(target.config()) as admin:
+            admin.creation_timeout_ms = target.creation_timeout_ms
             await admin.open(target.timeout_ms)
             plan = await admin.make_plan(self._declared, self._registry.open)
             if self._style == "text" and plan != self._shown:

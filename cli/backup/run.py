@@ -263,7 +263,7 @@ def _counts(manifest: Manifest, size_bytes: int) -> str:
 
 @asynccontextmanager
 async def _connected(target: Target) -> AsyncIterator[BackupAdmin]:
-    patient = target if target.is_timeout_given else replace(target, timeout_ms=_STEP_TIMEOUT_MS)
+    patient = replace(target, timeout_ms=target.timeout_or(_STEP_TIMEOUT_MS))
     async with BackupAdmin(patient.config()) as admin:
         await admin.open(target.timeout_ms)
         yield admin

@@ -82,6 +82,6 @@ def verify(
         acks=acks,
         idempotent=idempotent,
         transactional=transactions,
-        timeout_ms=target.timeout_ms if target.is_timeout_given else 60_000,
+        timeout_ms=target.timeout_or(60_000),
     )
     failures.run(run.verify(target, settings, duration_ms, is_temporary=topic is None, history=history, style=style))

@@ -188,6 +188,8 @@ class Admin(
             timeout_ms=self._broker_timeout_ms(deadline),
             validate_only=validate_only,
         )
+        # A validation changes nothing, so it can also be repeated after a timeout.
+        retry_on = TRANSIENT | {ErrorCode.REQUEST_TIMED_OUT} if validate_only else TRANSIENT
 
         async def attempt() -> dict[str, CreatedTopic | KafkaError]:
             response = await self._call_controller(request, deadline)
@@ -203,9 +205,9 @@ class Admin(
                     replication_factor=item.replication_factor,
                     configs=_entries(item.configs or ()),
                 )
-            return _raise_transient(results)
+            return _raise_transient(results, retry_on)
 
-        return await self._cluster.retrying(attempt, deadline)
+        return await self._cluster.retrying(attempt, deadline, retry_on)
 
     async def create_topic(
         self, topic: NewTopic, *, validate_only: bool = False, timeout_ms: int | None = None
@@ -437,10 +439,10 @@ def _to_creatable_topic(topic: NewTopic) -> CreatableTopic:
     )
 
 
-def _raise_transient(results: dict[str, ResultT]) -> dict[str, ResultT]:
+def _raise_transient(results: dict[str, ResultT], codes: Collection[ErrorCode] = TRANSIENT) -> dict[str, ResultT]:
     """Raise to trigger a retry if every result is a transient error. Partial success is never retried."""
     errors = [result for result in results.values() if isinstance(result, KafkaError)]
-    if errors and len(errors) == len(results) and all(error.code in TRANSIENT for error in errors):
+    if errors and len(errors) == len(results) and all(error.code in codes for error in errors):
         raise errors[0]
     return results
 

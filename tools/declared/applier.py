@@ -56,6 +56,8 @@ _COUNTED_RISKS_MAX: Final = 10
 class Applier(StateReader):
     """Call `make_plan` and then `carry_out`. Both raise KafkaError, SchemaRegistryError and ConfigError."""
 
+    #: The time for a request that creates topics, or None for the client's default.
+    creation_timeout_ms: int | None = None
     _declared: Declaration
     _subjects: Subjects | None = None
 
@@ -88,7 +90,8 @@ class Applier(StateReader):
     async def _send_steps(self, steps: Sequence[Step], *, validate_only: bool) -> AsyncIterator[KafkaError]:
         """Send the steps that a cluster can also validate, and yield the errors."""
         for page in _topic_pages(_actions(steps, CreateTopic)):
-            for error in _errors((await self.create_topics(page, validate_only=validate_only)).values()):
+            results = await self.create_topics(page, validate_only=validate_only, timeout_ms=self.creation_timeout_ms)
+            for error in _errors(results.values()):
                 # A client may have created the topic since the plan was made. The final comparison judges it.
                 if validate_only or error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
                     yield error
