@@ -90,8 +90,8 @@ class Applier(StateReader):
     async def _send_steps(self, steps: Sequence[Step], *, validate_only: bool) -> AsyncIterator[KafkaError]:
         """Send the steps that a cluster can also validate, and yield the errors."""
         for page in _topic_pages(_actions(steps, CreateTopic)):
-            results = await self.create_topics(page, validate_only=validate_only, timeout_ms=self.creation_timeout_ms)
-            for error in _errors(results.values()):
+            created = await self.create_topics(page, validate_only=validate_only, timeout_ms=self.creation_timeout_ms)
+            for error in _errors(created.values()):
                 # A client may have created the topic since the plan was made. The final comparison judges it.
                 if validate_only or error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
                     yield error
