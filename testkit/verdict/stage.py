@@ -118,8 +118,9 @@ class Stage:
         placed = []
         for topic, file in self.plan.inputs.items():
             produce = [sys.executable, "-P", "-m", "blumfeld", "produce", topic, "--file", str(file), "-q", "-p", "0"]
-            style = _FORMATS.get(file.suffix.lower(), "lines")
-            if (await self.run([*produce, "--format", style, *self.plan.input_options]))[0]:
+            if not any(each.partition("=")[0] == "--format" for each in self.plan.input_options):
+                produce += ["--format", _FORMATS.get(file.suffix.lower(), "lines")]
+            if (await self.run([*produce, *self.plan.input_options]))[0]:
                 raise BadInput(f"{file} cannot be loaded: {' '.join(self.log_tail()[-2:])}")
             ends = await self.admin.end_offsets(topic)
             if not RECORDS_MIN <= (size := sum(ends.values())) <= _RECORDS_MAX:
