@@ -5,6 +5,7 @@ from typing import Final
 
 from client.admin.admin import Admin
 from cluster.errors import ErrorCode, KafkaError
+from tools.mirror.checkpoints import CHECKPOINT_GROUP
 from tools.replay.audience import Readership
 from tools.reports.group_lags import read_topics
 
@@ -14,7 +15,8 @@ _TIMEOUT_MS: Final = 30_000
 async def find_readership(admin: Admin, failed: Mapping[str, Collection[str]]) -> tuple[Readership, list[str]]:
     """`failed` is that of `Readership`. Also return a note if groups are known to be hidden from this user."""
     try:
-        listed = await admin.list_groups()
+        # A mirror keeps its checkpoints as offsets, but reads nothing here.
+        listed = [each for each in await admin.list_groups() if each.group_id != CHECKPOINT_GROUP]
         topics = await read_topics(admin, listed, _TIMEOUT_MS)
     except KafkaError as error:
         return Readership(failed=failed, problem=str(error)), []
