@@ -247,6 +247,7 @@ def test_a_topic_that_is_created_again_in_a_copy_has_nothing_sent(source, copy):
 
 @pytest.mark.parametrize("option", ["--where", "--grep", "--key", "--header", "--field", "--error"])
 def test_an_empty_filter_sends_nothing(source, option):
-    for more, expected in ("--send", 2), ("", 0):
+    # A filter of records may be empty in a listing. Every other empty option is refused.
+    for more, expected in ("--send", 2), ("", 2 if option == "--error" else 0):
         code, _, errors = source.ask(f"replay dlq.jobs {option} '' {more}")
         assert (code, f"{option} is empty" in errors) == (expected, True)

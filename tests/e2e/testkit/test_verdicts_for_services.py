@@ -49,7 +49,8 @@ def judge(directory, options, program, verdicts, code):
     """Run these scenarios, require their verdicts and the exit code, and return what was printed."""
     chosen = " ".join(f"--scenario {name}" for name in verdicts if name != "reference")
     source = "" if "--drive" in options else "--input orders=in"
-    command = f"blumfeld run -n 1 --chaos {source} --hold 2s --settle 2s {options} {chosen} -- {PROGRAM} {program}"
+    hold = "" if "--hold" in options else "--hold 2s"
+    command = f"blumfeld run -n 1 --chaos {source} {hold} --settle 2s {options} {chosen} -- {PROGRAM} {program}"
     printed = run(directory, "sh", "-c", f"seq 20 > in; {command}; test $? = {code}")
     assert dict(re.findall(r"^(\S+) +\d+ s  (\w+)", printed, re.MULTILINE)) == {"reference": "right", **verdicts}
     return printed
