@@ -299,8 +299,8 @@ def test_our_client_reports_that_its_callback_took_too_long(protocol: str, clust
         group_under_test.until(
             lambda: len(group_under_test.read) == 5 * PARTITIONS - len(first), "what it had not committed"
         )
-        went = " left: max.poll.interval.ms passed without a poll\n" if protocol == "classic" else " left\n"
-        assert went in group_under_test.describe()
+        reason = ": max.poll.interval.ms passed without a poll, or run() has ended" if protocol == "classic" else ""
+        assert f" left{reason}\n" in group_under_test.describe()
         group_under_test.until(shared, "partitions shared by two again")
         assert " joined" in group_under_test.history_lines()[-1]
 
