@@ -21,7 +21,7 @@ _LARGE_BYTES: Final = 16 * 1024
 _LIMIT_BYTES: Final = 1_048_588
 
 
-def _choose_compression(
+def _compression_of(
     limits_bytes: Mapping[str, int], topic: str, record: RecordFields, size_bytes: int
 ) -> CompressionType | None:
     """Only zstd finds repetitions that are more than 32 KiB apart. But a client without zstd, such as kafkajs, stops at
@@ -44,5 +44,5 @@ class CopyingProducer(Producer[bytes, bytes]):
     def __init__(
         self, config: Mapping[str, Setting], limits_bytes: Mapping[str, int], *, cluster: Cluster | None = None
     ) -> None:
-        self._choose_compression = partial(_choose_compression, limits_bytes)
+        self._choose_compression = partial(_compression_of, limits_bytes)
         super().__init__(config, cluster=cluster)

@@ -10,6 +10,7 @@ from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import BrokerSetup, FileDefault, ResourceType
 from controller.replica_defaults import BROKERS_WAIT_MS, LONE_CONTROLLER_WAIT_MS, ReplicaDefaults
 from tests.unit.broker.api.rig import cluster_image, partition_image
+from tools.target import Target
 
 MIN_ISR = "min.insync.replicas"
 DEFAULT_TOPIC = CreateTopics(topics=(NewTopic(name="t", partitions=-1, replication_factor=-1),))
@@ -59,6 +60,10 @@ def test_brokers_whose_files_ask_for_more_do_not_keep_an_upgraded_cluster_at_1(v
 
 def test_the_value_of_the_controllers_file_stays():
     assert defaults(min_isr=1).next_change(image_with({}), DEFAULT_TOPIC) is None
+
+
+def test_a_command_that_creates_a_topic_outlasts_the_wait_for_brokers():
+    assert Target(bootstrap_servers="", timeout_ms=1, settings={}).creation_timeout_ms > BROKERS_WAIT_MS
 
 
 @pytest.mark.parametrize(
