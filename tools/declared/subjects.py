@@ -81,7 +81,7 @@ class Subjects:
         schemas = [Reference(name, position) for position in range(len(subject.schemas))]
         versions = self.registry.versions(name) if exists else []
         for each in schemas if exists else ():
-            self._look_up(each)
+            self._look_up(each, versions)
         found = [self._versions[each] for each in schemas if each in self._versions]
         missing = [each for each in schemas if each not in self._versions]
         if refusal := self._wrong_order(schemas, found, missing):
@@ -143,7 +143,7 @@ class Subjects:
             plan.steps.append(Step("subject", name, f"register {file.name}", RegisterSchema(each)))
         set_level(wanted)
 
-    def _look_up(self, schema: Reference) -> None:
+    def _look_up(self, schema: Reference, versions: Sequence[int]) -> None:
         if (text := self._text_of(schema)) is None:
             return
         try:
@@ -154,7 +154,9 @@ class Subjects:
                 raise
             return
         is_last = schema.position == len(self._declared[schema.subject].schemas) - 1
-        if not (is_last and self._has_other_indexes(schema, found)):
+        # Registering an earlier version again would put it after the newer ones.
+        is_latest = all(each <= found.version for each in versions)
+        if not (is_last and is_latest and self._has_other_indexes(schema, found)):
             self._versions[schema] = found.version
 
     def _has_other_indexes(self, schema: Reference, found: SchemaVersion) -> bool:

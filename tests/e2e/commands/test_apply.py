@@ -192,6 +192,21 @@ def test_a_file_that_moves_its_map_behind_a_nested_message_is_registered(cluster
     assert registry.versions(name) == versions
 
 
+@pytest.mark.parametrize("field", ["", "N n = 2;"])
+def test_a_file_that_a_serializer_has_registered_does_not_replace_a_newer_version(cluster, tmp_path, field):
+    entry = "message MEntry { option map_entry = true; string key = 1; int32 value = 2; }"
+    registry, name = registry_of(cluster), f"behind-{len(field)}"
+    for added in ("", "int32 added = 3;"):
+        text = f'syntax = "proto3"; message A {{ repeated MEntry m = 1; {field} {added} {entry} message N {{}} }}'
+        registry.register(name, SchemaText("PROTOBUF", text))
+    versions = registry.versions(name)
+    declared = f'syntax = "proto3"; message A {{ map<string, int32> m = 1; {field} message N {{}} }}'
+    (tmp_path / "a.proto").write_text(declared)
+    blumfeld(cluster, "apply f.yaml", {"subjects": {name: {"schemas": "a.proto"}}})
+    assert registry.versions(name) == versions
+    assert f"subject {name}: the newer version" in json.dumps(plan(cluster))
+
+
 def test_a_queue_that_the_user_cannot_list_counts_as_existing(cluster, tmp_path):
     service = {"acls": {"allow": "alter-configs", "group": "hidden"}, "password": {"variable": "PASSWORD"}}
     blumfeld(cluster, "apply f.yaml", {"services": {"deployer": service}})
