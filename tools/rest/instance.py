@@ -33,7 +33,7 @@ _PATTERN_INTERVAL_S: Final = 5.0
 class Instance(RebalanceListener):
     """One consumer of the REST proxy, with the records of its last response.
 
-    With `commits_automatically`, those are committed at the next read or the deletion.
+    With `commits_automatically`, those are committed at the next read.
     `cluster` and `config` are those of `consumer`. The methods raise RestError and KafkaError.
     """
 
