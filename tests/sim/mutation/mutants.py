@@ -966,7 +966,7 @@ MUTANTS: Final = (
     Mutant(a_new_leader_forgets_retry_delays, ("Q6",), draw=draw_with_share_group),
     Mutant(
         a_failed_dead_letter_is_not_retried,
-        test="tests/unit/broker/share/test_dead_letters.py::test_a_failure_that_may_pass_is_retried",
+        test="tests/unit/broker/share/test_dead_letters.py::test_a_failure_that_needs_a_repair_is_retried_and_shown",
     ),
     Mutant(a_new_leader_forgets_unwritten_dead_letters, ("Q5",), draw=draw_with_share_group),
     Mutant(a_dead_letter_copies_the_first_record_of_its_batch, ("Q5",), draw=draw_with_share_group),
