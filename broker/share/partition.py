@@ -488,6 +488,9 @@ class SharePartition:
             for offset in done:
                 window.on_dead_lettered(offset)
             self._after_change()
+            if not done and not self.session_count:
+                # No write is due that would be fenced if an operator has deleted the group or set its start offset.
+                self.verify_state()
             await self._services.clock.sleep_ms(0 if done else _BACKOFF_MS)
         self._services.dead_letters.forget(self.group_id, self.partition)
         self._is_dead_lettering = False

@@ -9,6 +9,7 @@ from client.admin.health import check_health
 from client.consumer.consumer import Consumer
 from client.producer.producer import Producer
 from client.share.consumer import ShareConsumer
+from cluster.ids import TopicPartition
 from tests.sim.simulator.story_cluster import StoryCluster
 
 PROPERTIES = {"offsets.topic.num.partitions": "1", "share.coordinator.state.topic.num.partitions": "1"}
@@ -75,5 +76,27 @@ def test_a_job_waits_for_its_dead_letter_topic_and_the_status_says_why(fix):
             await lab.admin.alter_configs(ConfigResource(ResourceType.TOPIC, "dlq.g"), [change])
         await asyncio.sleep(3)
         assert (await start_offset(lab, "g"), (await check_health(lab.admin, 5000)).problems()) == (1, [])
+
+    StoryCluster(PROPERTIES).run(story)
+
+
+@pytest.mark.parametrize("change", ["delete the group", "delete its offsets", "seek", "delete the topic"])
+def test_a_waiting_job_is_discarded_with_the_state_of_its_group(change):
+    async def story(lab):
+        await fill(lab)
+        await lab.admin.create_topic(NewTopic(name="dlq.g"))
+        await fail_every_attempt(lab, "g")
+        assert (await check_health(lab.admin, 5000)).problems()
+        match change:
+            case "delete the group":
+                await lab.admin.delete_groups(["g"])
+            case "delete its offsets":
+                await lab.admin.delete_share_group_offsets("g", ["jobs"])
+            case "seek":
+                await lab.admin.alter_share_group_offsets("g", {TopicPartition("jobs", 0): 1})
+            case "delete the topic":
+                await lab.admin.delete_topics(["jobs"])
+        await asyncio.sleep(5)
+        assert (await check_health(lab.admin, 5000)).problems() == []
 
     StoryCluster(PROPERTIES).run(story)
