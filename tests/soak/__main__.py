@@ -1,6 +1,7 @@
 """`make soak`: runs rounds and workers on three nodes, and kills nodes. Fails if anything is lost or still grows."""
 
 import argparse
+import json
 import os
 import re
 import shutil
@@ -95,11 +96,13 @@ def main():
     print(f"the cluster is in {directory}, which is kept after a failure", flush=True)
     settings = {key: str(value) for key, value in SETTINGS.items()} | parse_assignments(options.set)
     (samples, censuses), ledger = soak(directory, options.minutes, options.kill_every, settings)
-    containers = container_trends(censuses)
-    found = trends(samples) + [each for each in containers if each.is_growing]
+    (directory / "censuses.json").write_text(json.dumps(censuses))
+    containers = container_trends(censuses, len(samples))
+    found = trends(samples) + [each for each in containers if each.is_rising]
     for trend in found:
         levels = "".join(f"{level:9.1f}" for level in trend.levels)
-        print(f"{trend.subject:24}{trend.quantity:26}{levels}{'  GROWS' * trend.is_growing}")
+        remark = "  GROWS" if trend.is_growing else f"  of at most {trend.limit:.0f}" * trend.is_rising
+        print(f"{trend.subject:48} {trend.quantity:26}{levels}{remark}")
     growing = sum(trend.is_growing for trend in found)
     judged = f"{len(samples[0])} figures and {len(containers)} containers"
     print(f"{growing} of {judged} still grow in the second half of {len(samples)} rounds")

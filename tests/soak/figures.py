@@ -22,6 +22,7 @@ class Figures:
         self._local = local
         self._processes = {}
         self._processor_ms = {}
+        self._restarted = set()
         for node in local.nodes:
             self.follow(node)
         for name in _SERVERS:
@@ -37,6 +38,8 @@ class Figures:
             self._add(child.name(), child)
 
     def _add(self, name, process):
+        if name in self._processes:
+            self._restarted.add(name)
         self._processes[name], self._processor_ms[name] = process, _processor_ms(process)
 
     def take(self):
@@ -58,9 +61,13 @@ class Figures:
         return sample
 
     def count_containers(self):
-        """Return the length of each container in each process. The next sample leaves out the CPU time for this."""
+        """Return the length of each container. The next sample leaves out the CPU time for this.
+
+        A process that was restarted is left out, because its containers are still filling up again.
+        """
         lengths = {}
-        for name, process in self._processes.items():
+        for name in self._processes.keys() - self._restarted:
+            process = self._processes[name]
             file = self._local.directory / f"census-{process.pid}.json"
             process.send_signal(census.SIGNAL)
             wait_for(lambda file=file: file.exists() or None, f"the census of {name}", 60)

@@ -10,6 +10,10 @@ def growing(quantity, value_in, rounds=600):
     return [each.subject for each in trends(samples) if each.is_growing]
 
 
+def growing_containers(censuses):
+    return [each.subject for each in container_trends(censuses, 2 * 75 * len(censuses)) if each.is_growing]
+
+
 @pytest.mark.parametrize("quantity", TOLERANCES)
 def test_steady_growth_is_found(quantity):
     assert growing(quantity, lambda index: 100 + index / 4) == ["leaky"]
@@ -18,13 +22,24 @@ def test_steady_growth_is_found(quantity):
 def test_a_container_that_gains_an_element_in_each_round_is_named():
     censuses = [{"broker-1 Notes._unwritten": 1100 + 75 * index, "broker-1 Log.segments": 900} for index in range(15)]
     censuses[3]["broker-1 Request.partitions"] = 5000
-    assert [each.subject for each in container_trends(censuses) if each.is_growing] == ["broker-1 Notes._unwritten"]
+    assert growing_containers(censuses) == ["broker-1 Notes._unwritten"]
 
 
-@pytest.mark.parametrize(("start", "is_growing"), [(1000, False), (10_000, True)])
+@pytest.mark.parametrize(("start", "is_growing"), [(1000, False), (100_000, True)])
 def test_a_container_with_a_known_limit_may_grow_up_to_it(start, is_growing):
-    [trend] = container_trends([{"broker-1 MetadataImage.removed_topic_ids": start + 150 * each} for each in range(15)])
-    assert trend.is_growing == is_growing
+    censuses = [{"fault-proxy Proxy.topic_names": start + 1500 * each} for each in range(15)]
+    assert bool(growing_containers(censuses)) == is_growing
+
+
+@pytest.mark.parametrize(("per_round", "is_growing"), [(3, False), (7, True)])
+def test_only_the_leader_epochs_of_compacted_logs_may_grow(per_round, is_growing):
+    censuses = [{"broker-1 LeaderEpochs._epochs": 700 + per_round * 75 * each} for each in range(15)]
+    assert bool(growing_containers(censuses)) == is_growing
+
+
+def test_requests_that_are_in_progress_during_several_censuses_are_no_growth():
+    lengths = (0, 0, 0, 500, 0, 500, 1000, 1000, 0)
+    assert growing_containers([{"broker-1 Request.partitions": each} for each in lengths]) == []
 
 
 def test_growth_is_found_below_periodic_cleanups():

@@ -1,9 +1,13 @@
 """Decides from the figures of all rounds whether something still grows after the warm-up. No I/O."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from itertools import pairwise
 from statistics import median
 from typing import NamedTuple
+
+from cluster.metadata.image import REMOVED_TOPIC_IDS_MAX, REMOVED_TOPICS_MAX
+from controller.history.store import QUEUED_RECORDS_MAX
+from controller.raft.settings import RaftSettings
 
 ELEMENTS, DESCRIPTORS, THREADS, FILES, SERIES, PROCESSOR = (
     "elements",
@@ -22,8 +26,21 @@ TOLERANCES = {
     SERIES: (0.05, 10),
     PROCESSOR: (0.15, 2),
 }
-#: These containers fill up so slowly that they outlast any warm-up. docs/limits.md has their limits.
-LIMITS = {"MetadataImage.removed_topic_ids": 10_000, "Proxy.topic_names": 100_000}
+#: A broker's caches and unfinished jobs keep a few earlier images of the metadata, each with its own containers.
+_IMAGES_MAX = 10
+#: These containers fill up, or are emptied, so seldom that they can rise through a whole run. They may, up to a limit.
+LIMITS = {
+    "Journal._entries": 2 * RaftSettings().snapshot_entries,
+    "MetadataImage.removed_topics": _IMAGES_MAX * REMOVED_TOPICS_MAX,
+    "MetadataImage.removed_topic_ids": _IMAGES_MAX * REMOVED_TOPIC_IDS_MAX,
+    "Proxy.topic_names": 100_000,
+    # The history describes entries only before a query or a snapshot.
+    **{f"PendingEvents.{name}": QUEUED_RECORDS_MAX for name in ("_config_values", "_partitions", "_topic_names")},
+    # A producer forgets deleted topics once they have 100 partitions together.
+    **dict.fromkeys(("Accumulator._partitions", "Sender._topic_ids"), 200),
+}
+#: As in Kafka, a compacted log keeps an element for each change of its leader. A round moves three such leaders.
+_EPOCHS, _EPOCHS_PER_ROUND_MAX = ("LeaderEpochs._epochs", "LeaderEpochs._starts"), 4
 #: The first half of the rounds is the warm-up, and each third of the rest needs several.
 ROUNDS_MIN = 18
 
@@ -34,24 +51,40 @@ Sample = Mapping[tuple[str, str], float]
 class Trend(NamedTuple):
     subject: str
     quantity: str
-    #: The median of each third of the rounds after the warm-up.
+    #: A level for each third of the rounds after the warm-up.
     levels: tuple[float, float, float]
+    #: The level up to which a rise is expected.
+    limit: float = 0
 
     @property
-    def is_growing(self) -> bool:
-        """A single step, as when a pool gets another thread, is no growth: both halves must have a part in the rise."""
+    def is_rising(self) -> bool:
+        """A single step, as when a pool gets another thread, is no rise: both halves must have a part in it."""
         first, _, last = self.levels
-        if last <= LIMITS.get(self.subject.partition(" ")[2], -1):
-            return False
         fraction, amount = TOLERANCES[self.quantity]
         tolerance = max(fraction * first, amount)
         return last - first > tolerance and all(b - a > tolerance / 4 for a, b in pairwise(self.levels))
 
+    @property
+    def is_growing(self) -> bool:
+        return self.is_rising and self.levels[-1] > self.limit
 
-def container_trends(censuses: Sequence[Mapping[str, float]]) -> list[Trend]:
-    """The censuses follow the warm-up. Each has lengths by name, and lacks the containers that were empty."""
-    names = set().union(*censuses)
-    return [_trend((name, ELEMENTS), [each.get(name, 0) for each in censuses]) for name in sorted(names)]
+
+def container_trends(censuses: Sequence[Mapping[str, float]], rounds: int) -> list[Trend]:
+    """The censuses follow the warm-up. Each has lengths by process and holder, and lacks the empty containers.
+
+    A level is the smallest length, which a leak raises, and a request that happens to be in progress does not.
+    """
+    first_epochs = max((length for name, length in censuses[0].items() if name.endswith(_EPOCHS)), default=0)
+    limits = LIMITS | dict.fromkeys(_EPOCHS, first_epochs + _EPOCHS_PER_ROUND_MAX * rounds / 2)
+    return [
+        Trend(
+            name,
+            ELEMENTS,
+            _levels([each.get(name, 0) for each in censuses], min),
+            limits.get(name.partition(" ")[2], 0),
+        )
+        for name in sorted(set().union(*censuses))
+    ]
 
 
 def trends(samples: Sequence[Sample]) -> list[Trend]:
@@ -61,10 +94,11 @@ def trends(samples: Sequence[Sample]) -> list[Trend]:
     keys = set().union(*samples)
     if missing := keys - keys.intersection(*samples):
         raise ValueError(f"some rounds lack {sorted(missing)}")
-    return [_trend(key, [each[key] for each in samples[len(samples) // 2 :]]) for key in sorted(keys)]
+    judged = samples[len(samples) // 2 :]
+    return [Trend(*key, _levels([each[key] for each in judged], median)) for key in sorted(keys)]
 
 
-def _trend(key: tuple[str, str], values: Sequence[float]) -> Trend:
+def _levels(values: Sequence[float], level_of: Callable[[Sequence[float]], float]) -> tuple[float, float, float]:
     size = len(values) // 3
     judged = values[-3 * size :]
-    return Trend(*key, tuple(median(judged[start : start + size]) for start in (0, size, 2 * size)))
+    return tuple(level_of(judged[start : start + size]) for start in (0, size, 2 * size))
