@@ -1,6 +1,7 @@
 """The compiled modules behave like their sources. `make job NAME=compiled` builds them and runs this."""
 
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -21,6 +22,10 @@ UNITS = (
     "cluster/net/test_http2.py",
     "cluster/records",
     "cluster/wire",
+)
+#: What precedes the name of one of our packages, in an import or in the target of a patch.
+BEFORE_PACKAGE = re.compile(
+    r'(^ *from |setattr\(")(?=(broker|cli|client|cluster|controller|node|testkit|tools)\b)', re.MULTILINE
 )
 
 PRINT_MODULE_PATHS = """
@@ -43,12 +48,11 @@ for seed in sys.argv[1:]:
 
 @pytest.fixture(scope="module")
 def tests_alone(tmp_path_factory):
-    """A directory with the tests but not the compiled packages, so that the tests import the installed package."""
+    """A copy of the tests that imports the installed packages, whose names begin with `blumfeld`."""
     directory = tmp_path_factory.mktemp("tests-alone")
     shutil.copytree(ROOT / "tests", directory / "tests", ignore=shutil.ignore_patterns("__pycache__", "interop"))
-    # These packages have no compiled module, and are installed only below `blumfeld`.
-    for package in ("cli", "testkit", "tools"):
-        shutil.copytree(ROOT / package, directory / package, ignore=shutil.ignore_patterns("__pycache__"))
+    for file in directory.rglob("*.py"):
+        file.write_text(BEFORE_PACKAGE.sub(r"\1blumfeld.", file.read_text()))
     shutil.copy(ROOT / "pyproject.toml", directory)
     return directory
 

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from broker import server
 from broker.requests.responses import RequestContext, await_response
 from cluster.errors import ErrorCode
 from cluster.ids import Uuid
@@ -94,5 +95,5 @@ async def test_an_upgraded_cluster_says_how_to_enable_share_groups(tmp_path):
 
 @pytest.mark.long
 def test_a_broker_starts_without_loading_the_delivery_of_share_groups():
-    program = "import sys; from broker import server; print([name for name in sys.modules if 'broker.share' in name])"
+    program = f"import sys, {server.__name__}; print([name for name in sys.modules if 'broker.share' in name])"
     assert subprocess.check_output([sys.executable, "-c", program], text=True).strip() == "[]"
