@@ -1,6 +1,7 @@
 """Real clusters for tests, and a producer load that records every acknowledgement."""
 
 import itertools
+import os
 import re
 import signal
 import subprocess
@@ -92,8 +93,9 @@ def logged_warnings(nodes: Iterable[LocalNode]) -> list[str]:
 
 def check_logs(directory: Path) -> None:
     """Fail if a node or a console has logged an exception or a violated invariant in a file below `directory`."""
-    for file in directory.rglob("*.log"):
-        if file.is_file() and not _SEGMENT.match(file.name):
+    # Unlike `rglob`, `os.walk` passes over a directory that a running node deletes meanwhile.
+    for file in (Path(parent, name) for parent, _, names in os.walk(directory) for name in names):
+        if file.suffix == ".log" and file.is_file() and not _SEGMENT.match(file.name):
             text = file.read_text(errors="replace")
             found = _TRACEBACK.search(text) or _VIOLATION.search(text)
             assert found is None, f"{file}:\n{found.group()}"
