@@ -8,6 +8,7 @@ import faulthandler
 import gc
 import math
 import os
+import signal
 from collections import defaultdict
 
 import pytest
@@ -32,6 +33,11 @@ fail_on_violations()
 def _without_the_users_cluster(tmp_path_factory):
     """A command without `--dir` must not find a cluster that the developer has started."""
     os.environ["XDG_STATE_HOME"] = str(tmp_path_factory.mktemp("state"))
+
+
+def pytest_configure():
+    """A shell starts its background jobs with SIGINT ignored, and the programs that tests start would inherit that."""
+    signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
 def pytest_addoption(parser):

@@ -61,8 +61,6 @@ def script(settings, reading, topic, output):
 
 
 if __name__ == "__main__":
-    # A shell's background job inherits an ignored SIGINT.
-    signal.signal(signal.SIGINT, signal.default_int_handler)
     name, bootstrap, topic, output = sys.argv[1:]
     settings = {"bootstrap.servers": bootstrap}
     reading = settings | {"group.id": topic, "auto.offset.reset": "earliest", "max.poll.records": 30}

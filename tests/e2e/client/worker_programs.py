@@ -112,6 +112,4 @@ def check_workers(bootstrap, directory, protocol):
 
 
 if __name__ == "__main__":
-    # A shell's background job inherits an ignored SIGINT.
-    signal.signal(signal.SIGINT, signal.default_int_handler)
     work(*sys.argv[1:])

@@ -46,9 +46,7 @@ class Example:
         self.group, self.output, self.log = f"group-{number}", f"output-{number}", directory / f"{number}.log"
         source = re.sub(r'(group_id=|"group.id": )"\w+"', rf'\1"{self.group}"', source)
         source = re.sub(r'"(labels|archive|bills)"', f'"{self.output}"', source)
-        source = source.replace('"billing-1"', f'"{self.group}"').replace("127.0.0.1:19092", cluster.bootstrap)
-        # A shell's background job inherits an ignored SIGINT.
-        self.source = "import signal; signal.signal(signal.SIGINT, signal.default_int_handler)\n" + source
+        self.source = source.replace('"billing-1"', f'"{self.group}"').replace("127.0.0.1:19092", cluster.bootstrap)
         cluster.create_topic(self.output, replicas=1)
 
     def keep_running(self):

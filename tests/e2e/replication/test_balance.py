@@ -12,11 +12,6 @@ from tests.e2e.harness import BLUMFELD, Load, blumfeld, running_cluster, wait_fo
 pytestmark = pytest.mark.release
 
 
-def accept_sigint():
-    """A shell starts its background jobs with SIGINT ignored, and children inherit that."""
-    signal.signal(signal.SIGINT, signal.SIG_DFL)
-
-
 def test_replicas_are_added_drained_balanced_and_removed_without_losing_a_record(tmp_path):
     with running_cluster(tmp_path, nodes=4) as cluster:
         target = ("-b", cluster.bootstrap)
@@ -39,9 +34,7 @@ def test_replicas_are_added_drained_balanced_and_removed_without_losing_a_record
             wait_for_replicas({1: 4, 2: 4, 3: 4})
 
             slow = [*BLUMFELD, "cluster", "balance", "--throttle=0.01", *target]
-            with subprocess.Popen(
-                slow, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True, preexec_fn=accept_sigint
-            ) as interrupted:
+            with subprocess.Popen(slow, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as interrupted:
                 wait_for(lambda: "ballast" in blumfeld("topic", "reassign", *target).stdout or None, "a slow move")
                 interrupted.send_signal(signal.SIGINT)
                 assert "run the command again" in interrupted.communicate()[1]

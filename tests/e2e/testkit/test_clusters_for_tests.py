@@ -187,8 +187,6 @@ def test_run_forwards_signals_to_the_command_and_cleans_up(tmp_path, number):
         env={**os.environ, "TMPDIR": str(tmp_path)},
         stdout=subprocess.PIPE,
         start_new_session=True,
-        # A shell's background jobs ignore SIGINT and their children inherit that, so restore the default handler.
-        preexec_fn=lambda: signal.signal(number, signal.SIG_DFL),
     )
     with process:
         assert process.stdout.readline() == b"ready\n"

@@ -12,7 +12,7 @@ from tests.e2e.testkit import pytest_steps
 from tests.e2e.testkit.user_projects import pytest_on
 
 HEAD = """
-import signal, unittest
+import unittest
 from contextlib import closing
 from random import Random
 import pytest
@@ -21,7 +21,6 @@ from testkit.temporary import cluster_handle
 
 # A helper process that does not notice the end of the run would be killed after this time.
 cluster_handle._EXIT_TIMEOUT_S = steps.FOR_EVER_S
-signal.signal(signal.SIGINT, signal.default_int_handler)
 mark = pytest.mark.blumfeld
 
 @pytest.fixture(scope="session")
