@@ -13,7 +13,7 @@ from broker.peer_state.table import PeerTable
 from broker.replication.isr import Streamless
 from broker.replication.leadership import Leadership
 from broker.replication.manager import ReplicaManager
-from cluster.errors import KafkaError
+from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.commands import AlterPartitions, PartitionAlteration
 from cluster.metadata.image import MetadataImage
 from cluster.seams import Clock
@@ -125,8 +125,16 @@ class IsrUpdater:
             log.warning("%d ISR changes are still pending: %s", len(proposals), error)
             await self._clock.sleep_ms(RETRY_MS)
             return
+        handed_over = 0
         for (leadership, proposal), response in zip(proposals, result.partitions, strict=True):
             leadership.on_isr_response(proposal, response)
+            handed_over += proposal.is_unreachable and response.error_code is ErrorCode.NEW_LEADER_ELECTED
+        if handed_over:
+            log.warning(
+                "handed over the leadership of %d partitions, because their followers cannot reach broker %d",
+                handed_over,
+                self._broker_id,
+            )
         for (leadership, proposal), response in zip(proposals[:CHANGES_LOGGED_MAX], result.partitions, strict=False):
             isr = [member.broker_id for member in proposal.isr]
             log.info("%s: ISR %s proposed, %s", leadership.log.partition, isr, response.error_code.name)

@@ -206,7 +206,7 @@ WARNINGS = {
     one_clock_is_days_ahead: (r"the clock of broker 1 is \d+ s ahead",),
     one_clock_is_days_behind: (r"the clock of broker 1 is \d+ s behind",),
     one_file_has_wrong_settings: ("log.retention.ms is '1' in the file of broker 1",),
-    one_port_is_hidden_from_the_other_nodes: ("cannot replicate .* from their leader, broker 1",),
+    one_port_is_hidden_from_the_other_nodes: ("leadership of .* cannot reach broker 1",),
     one_broker_reaches_no_other_broker: ("broker 1 cannot reach broker 2",),
     a_disk_has_a_foreign_folder: ("backup-20261229 is no log of this broker",),
 }
