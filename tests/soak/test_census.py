@@ -3,7 +3,12 @@
 import asyncio
 from collections import deque
 
+import pytest
+
 from tests.soak.census.census import count
+
+# A census follows the references to classes and modules, and so walks all that pytest has collected.
+pytestmark = pytest.mark.long
 
 
 class Slotted:

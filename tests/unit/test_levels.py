@@ -29,7 +29,8 @@ def test_no_two_jobs_share_a_test(marks):
 
 def test_every_file_has_a_job():
     """`conftest.py` checks each collected test, but a job collects only its own directories."""
-    assert [name for name in FILES if not any(job.has(name, declared_level(name)) for job in JOBS)] == []
+    levels = {name: declared_level(name) for name in FILES}
+    assert [name for name, level in levels.items() if not any(job.has(name, level) for job in JOBS)] == []
 
 
 @pytest.mark.parametrize("directory", ["", "unit/", "e2e/new/", "sim/new/", "chaos/", "interop/", "package/", "new/"])

@@ -14,6 +14,8 @@ from cluster.wire.messages.groups import SYNC_GROUP, SyncGroupResponse
 from tests.unit.client.consumer.rig import A, B
 from tests.unit.client.consumer.run.rig import QUIET, block_loop, new_consumer, run, until
 
+pytestmark = pytest.mark.long
+
 SLOW_RETRIES = {"retry_backoff_ms": 500, "retry_backoff_max_ms": 1000}
 
 
@@ -403,7 +405,6 @@ def test_bad_records_that_fail_after_all_good_ones_of_a_full_window_do_not_stop_
     run(scenario)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("seed", [0, 1, 2, 17, 24, 27, 30])
 def test_no_mix_of_good_and_bad_records_stops_a_backlog(seed):
     async def scenario(fake):
