@@ -13,6 +13,7 @@ from broker.replication.frames import (
 )
 from broker.replication.leader_streams import HIGH_WATERMARK_DELAY_MS, OFFSETS_DELAY_MS
 from broker.replication.partition import Partition
+from cluster.diagnostics.outage import FIRST_WARNING_MS, WARNING_INTERVAL_MS
 from cluster.host.disk import HostDisk, HostFile
 from cluster.ids import Endpoint, TopicIdPartition
 from cluster.records import batch
@@ -132,6 +133,19 @@ def test_a_high_watermark_is_sent_with_the_next_record_or_alone_after_a_delay(tm
     run(scene)
 
 
+def streams_of_broker_2(net, spawner, disk, broker_epoch=lambda: 102):
+    return unprotected.follower_streams(
+        net=net,
+        clock=LoopClock(),
+        spawner=spawner,
+        flusher=Flusher(disk),
+        broker_id=2,
+        broker_epoch=broker_epoch,
+        endpoint_of=lambda broker_id: LEADER,
+        on_storage_error=lambda error: None,
+    )
+
+
 def test_a_reregistered_broker_sends_its_new_epoch_to_its_leaders(tmp_path: Path) -> None:
     """Under its old broker epoch it is kept out of every ISR (KIP-903)."""
 
@@ -147,16 +161,7 @@ def test_a_reregistered_broker_sends_its_new_epoch_to_its_leaders(tmp_path: Path
         leader.serve_stream(FOLLOW_METHOD, serve)
         await leader.start(LEADER)
         broker_epoch = 102
-        streams = unprotected.follower_streams(
-            net=follower,
-            clock=LoopClock(),
-            spawner=spawner,
-            flusher=Flusher(HostDisk(str(tmp_path))),
-            broker_id=2,
-            broker_epoch=lambda: broker_epoch,
-            endpoint_of=lambda broker_id: LEADER,
-            on_storage_error=lambda error: None,
-        )
+        streams = streams_of_broker_2(follower, spawner, HostDisk(str(tmp_path)), lambda: broker_epoch)
         partition = replica(tmp_path, 2)
         partition.on_image(image(1, 1), now_ms=0)
         streams.follow(partition)
@@ -164,6 +169,37 @@ def test_a_reregistered_broker_sends_its_new_epoch_to_its_leaders(tmp_path: Path
         broker_epoch = 202
         streams.reopen()
         assert await received.get() == 202
+        await spawner.cancel_all()
+        await leader.stop()
+        assert spawner.failures == []
+
+    run(scene)
+
+
+def test_a_follower_warns_of_an_unreachable_leader_after_a_few_seconds_and_until_it_connects(tmp_path, caplog):
+    async def scene() -> None:
+        network, spawner = CalmNetwork(), Spawner()
+        leader = network.net("broker-1")
+        streams = streams_of_broker_2(network.net("broker-2"), spawner, HostDisk(str(tmp_path)))
+        partition = replica(tmp_path, 2)
+        partition.on_image(image(1, 1), now_ms=0)
+        streams.follow(partition)
+        await asyncio.sleep(FIRST_WARNING_MS / 1000 - 0.5)
+        assert caplog.messages == []
+        await asyncio.sleep(WARNING_INTERVAL_MS / 1000 + 1.5)
+        assert [message.partition(" s: ")[0] for message in caplog.messages] == [
+            f"cannot replicate 1 partitions from their leader, broker 1 at leader:1, for {duration_s}"
+            for duration_s in (3, 18)
+        ]
+
+        async def serve(peer: str, stream: Stream) -> None:
+            while True:
+                await stream.recv()
+
+        leader.serve_stream(FOLLOW_METHOD, serve)
+        await leader.start(LEADER)
+        await asyncio.sleep(4 * WARNING_INTERVAL_MS / 1000)
+        assert len(caplog.messages) == 2
         await spawner.cancel_all()
         await leader.stop()
         assert spawner.failures == []
@@ -229,16 +265,7 @@ def test_a_slow_disk_delays_acks_only_for_topics_that_require_a_sync(tmp_path: P
 
         leader.serve_stream(FOLLOW_METHOD, serve)
         await leader.start(LEADER)
-        streams = unprotected.follower_streams(
-            net=follower,
-            clock=LoopClock(),
-            spawner=spawner,
-            flusher=Flusher(StuckDisk(str(tmp_path))),
-            broker_id=2,
-            broker_epoch=lambda: 102,
-            endpoint_of=lambda broker_id: LEADER,
-            on_storage_error=lambda error: None,
-        )
+        streams = streams_of_broker_2(follower, spawner, StuckDisk(str(tmp_path)))
         plain = replica(tmp_path / "plain", 2)
         careful = replica(tmp_path / "careful", 2, group_commit=True, disk=StuckDisk(str(tmp_path / "stuck")))
         careful.partition = 1
