@@ -1,6 +1,6 @@
 """Compares the declared subjects with a schema registry, and registers what it lacks. All methods block."""
 
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING, Final, TypeVar, cast
 from urllib.parse import quote
@@ -144,20 +144,38 @@ class Subjects:
         set_level(wanted)
 
     def _look_up(self, schema: Reference, versions: Sequence[int]) -> None:
-        if (text := self._text_of(schema)) is None:
-            return
-        try:
-            found = self.registry.look_up(schema.subject, text)
-        except SchemaRegistryError as error:
-            # The validation reports an invalid schema.
-            if error.status not in (404, 422):
-                raise
+        for text in self._texts_to_look_up(schema, versions):
+            try:
+                found = self.registry.look_up(schema.subject, text)
+                break
+            except SchemaRegistryError as error:
+                # The validation reports an invalid schema.
+                if error.status not in (404, 422):
+                    raise
+        else:
             return
         is_last = schema.position == len(self._declared[schema.subject].schemas) - 1
         # Registering an earlier version again would put it after the newer ones.
         is_latest = all(each <= found.version for each in versions)
         if not (is_last and is_latest and self._has_other_indexes(schema, found)):
             self._versions[schema] = found.version
+
+    def _texts_to_look_up(self, schema: Reference, versions: Sequence[int]) -> Iterator[SchemaText]:
+        """A Protobuf file has a version for each numbering of its messages, and a stored schema may import any."""
+        if text := self._text_of(schema):
+            yield text
+        file = self._file(schema)
+        if file.schema_type != "PROTOBUF" or not file.references:
+            return
+        subjects = {name: each.subject for name, each in file.references.items()}
+        tried = {tuple(text.references) if text else ()}
+        for version in reversed(versions):
+            stored = self.registry.version(schema.subject, version).schema
+            references = tuple(stored.references)
+            if references not in tried and {each.name: each.subject for each in references} == subjects:
+                tried.add(references)
+                if _are_same_files(self._imports_of(file), self.registry.imports(stored, schema.subject)):
+                    yield SchemaText(file.schema_type, file.text, references)
 
     def _has_other_indexes(self, schema: Reference, found: SchemaVersion) -> bool:
         """A lookup can return a version that numbers the nested messages differently, where a registration adds one."""
@@ -198,6 +216,10 @@ class Subjects:
         return conflicts_of(level, self._parse(new), compared)
 
     def _parse(self, schema: Reference) -> TypedSchema:
+        file = self._file(schema)
+        return file.schema_type, formats.parse(file.schema_type, file.text, self._imports_of(file))
+
+    def _imports_of(self, importing: SchemaFile) -> dict[str, str]:
         imports: dict[str, str] = {}
 
         def add_imports(file: SchemaFile) -> None:
@@ -206,8 +228,8 @@ class Subjects:
                     add_imports(self._file(reference))
                     imports[name] = self._file(reference).text
 
-        add_imports(file := self._file(schema))
-        return file.schema_type, formats.parse(file.schema_type, file.text, imports)
+        add_imports(importing)
+        return imports
 
     def _text_of(self, schema: Reference) -> SchemaText | None:
         """Return None while the registry lacks a schema that this one imports."""
@@ -239,6 +261,20 @@ def parse_stored(registry: SchemaRegistry, version: SchemaVersion) -> TypedSchem
     """Raises InvalidSchema and SchemaRegistryError."""
     text, subject = version.schema, version.subject
     return text.schema_type, formats.parse(text.schema_type, text.text, registry.imports(text, subject), strict=False)
+
+
+def _are_same_files(one: Mapping[str, str], other: Mapping[str, str]) -> bool:
+    """Return whether two sets of Protobuf files differ at most in their spelling and their message indexes."""
+
+    def fingerprint(name: str, files: Mapping[str, str]) -> str:
+        return formats.parse("PROTOBUF", files[name], files, strict=False).fingerprint(
+            normalize=True, ignore_indexes=True
+        )
+
+    try:
+        return one.keys() == other.keys() and all(fingerprint(name, one) == fingerprint(name, other) for name in one)
+    except InvalidSchema:
+        return False
 
 
 def conflicts_of(level: str, new: TypedSchema, compared: Iterable[TypedSchema]) -> list[str]:

@@ -207,6 +207,39 @@ def test_a_file_that_a_serializer_has_registered_does_not_replace_a_newer_versio
     assert f"subject {name}: the newer version" in json.dumps(plan(cluster))
 
 
+@pytest.mark.parametrize("depth", [1, 2])
+@pytest.mark.parametrize("field", ["", "N n = 2;"])
+def test_an_import_in_another_numbering_does_not_bring_back_an_earlier_version(cluster, tmp_path, field, depth):
+    """Java's serializer has registered a chain of imports, and then a newer version of the chain's last file."""
+    registry, subjects, references = registry_of(cluster), {}, []
+
+    def add(declared, *registered):
+        file = f"{len(subjects)}.proto"
+        subject = f"chain-{len(field)}-{depth}-{file}"
+        (tmp_path / file).write_text(f'syntax = "proto3"; {declared}')
+        subjects[subject] = {
+            "schemas": [{"file": file, "references": {each.name: each.subject for each in references}}]
+        }
+        for text in registered:
+            registry.register(subject, SchemaText("PROTOBUF", f'syntax = "proto3"; {text}', references))
+        references[:] = [SchemaReference(file, subject, registry.versions(subject)[-1])]
+
+    entry = "message MEntry { option map_entry = true; string key = 1; int32 value = 2; }"
+    first = f"message M0 {{ map<string, int32> m = 1; {field} message N {{}} }}"
+    add(first, f"message M0 {{ repeated MEntry m = 1; {field} {entry} message N {{}} }}")
+    for level in range(1, depth + 1):
+        text = f'import "{level - 1}.proto"; message M{level} {{ M{level - 1} m = 1; }}'
+        add(text, text, *[text.replace("}", "int32 added = 2; }")] * (level == depth))
+    last = references[0].subject
+    blumfeld(cluster, "apply f.yaml", {"subjects": subjects})
+    assert registry.versions(last) == [1, 2]
+    assert f"subject {last}: the newer version 2" in json.dumps(plan(cluster))
+
+    (tmp_path / "0.proto").write_text(f'syntax = "proto3"; {first} message Added {{}}')
+    blumfeld(cluster, "apply f.yaml")
+    assert "Added" in registry.imports(registry.version(last).schema)["0.proto"]
+
+
 def test_a_queue_that_the_user_cannot_list_counts_as_existing(cluster, tmp_path):
     service = {"acls": {"allow": "alter-configs", "group": "hidden"}, "password": {"variable": "PASSWORD"}}
     blumfeld(cluster, "apply f.yaml", {"services": {"deployer": service}})
