@@ -231,15 +231,20 @@ class SharePartition:
             self._services.spawner.spawn(self._verify_state(), f"verification of {self}")
 
     async def _verify_state(self) -> None:
-        while self._is_verifying and not self.error:
-            stored = await self._services.state.read(self.group_id, self.partition.key, self.leader_epoch)
-            if stored.error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE:
-                continue
-            is_same = (stored.state_epoch, stored.create_timestamp) == (self._state_epoch, self._create_timestamp)
-            if stored.error_code or not is_same:
-                self._close(ErrorCode.NOT_LEADER_OR_FOLLOWER)
-            self._is_verifying = False
-            self.wake()
+        while not self.error and not await self._close_if_replaced():
+            pass
+        self._is_verifying = False
+        self.wake()
+
+    async def _close_if_replaced(self) -> bool:
+        """Compare the loaded state with the stored one. Return False if the coordinator is not available."""
+        stored = await self._services.state.read(self.group_id, self.partition.key, self.leader_epoch)
+        if stored.error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE:
+            return False
+        is_same = (stored.state_epoch, stored.create_timestamp) == (self._state_epoch, self._create_timestamp)
+        if stored.error_code or not is_same:
+            self._close(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        return True
 
     def close_if_unused(self) -> None:
         """Drop the state if no session needs it, so that the next session sees a start offset set meanwhile."""
@@ -488,9 +493,9 @@ class SharePartition:
             for offset in done:
                 window.on_dead_lettered(offset)
             self._after_change()
-            if not done and not self.session_count:
+            if not done and not self.error:
                 # No write is due that would be fenced if an operator has deleted the group or set its start offset.
-                self.verify_state()
+                await self._close_if_replaced()
             await self._services.clock.sleep_ms(0 if done else _BACKOFF_MS)
         self._services.dead_letters.forget(self.group_id, self.partition)
         self._is_dead_lettering = False

@@ -80,12 +80,32 @@ def test_a_job_waits_for_its_dead_letter_topic_and_the_status_says_why(fix):
     StoryCluster(PROPERTIES).run(story)
 
 
+async def reject_and_freeze(lab, group):
+    """The worker drops out of its group, but keeps its connection and its session."""
+    process, rejected = lab.world.loop.new_process("worker", "clients"), []
+
+    async def work():
+        worker = await lab.client(ShareConsumer, group_id=group).__aenter__()
+        worker.subscribe("jobs")
+        (job,) = await worker.poll(30_000)
+        job.reject("cannot parse secret")
+        await worker.commit()
+        rejected.append(job)
+        await worker.poll(3_600_000)
+
+    lab.world.loop.spawn(process, work(), "work")
+    await lab.until(lambda: rejected)
+    lab.world.loop.pause(process)
+    await asyncio.sleep(60)
+
+
+@pytest.mark.parametrize("give_up", [fail_every_attempt, reject_and_freeze])
 @pytest.mark.parametrize("change", ["delete the group", "delete its offsets", "seek", "delete the topic"])
-def test_a_waiting_job_is_discarded_with_the_state_of_its_group(change):
+def test_a_waiting_job_is_discarded_with_the_state_of_its_group(change, give_up):
     async def story(lab):
         await fill(lab)
         await lab.admin.create_topic(NewTopic(name="dlq.g"))
-        await fail_every_attempt(lab, "g")
+        await give_up(lab, "g")
         assert (await check_health(lab.admin, 5000)).problems()
         match change:
             case "delete the group":
