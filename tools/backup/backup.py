@@ -19,7 +19,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, TopicPartition
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.remote_log import is_compacted
-from cluster.metadata.topic_names import INTERNAL_TOPICS, REPLAY_LEDGER
+from cluster.metadata.topic_names import INTERNAL_TOPICS, REPLAY_LEDGER, SYSTEM_TOPICS
 from cluster.storage import FULL
 from tools.backup.calls import BackupAdmin, NoBackupApis
 from tools.backup.compaction_configs import CompactionConfigs, delete_retention_ms_of, read_compaction_configs
@@ -133,8 +133,9 @@ async def back_up(
 
 
 async def _file_defaults(admin: BackupAdmin, metadata: MetadataImage) -> dict[str, str]:
-    # Topics that set the same keys inherit the same values.
-    samples = {frozenset(metadata.topic_config(topic.name)): topic.name for topic in user_topics(metadata)}
+    # Topics that set the same keys inherit the same values, except that system topics have defaults of their own.
+    names = (topic.name for topic in user_topics(metadata))
+    samples = {(frozenset(metadata.topic_config(name)), name in SYSTEM_TOPICS): name for name in names}
     resources = [ConfigResource(ResourceType.TOPIC, name) for name in samples.values()]
     defaults: dict[str, str] = {}
     for entries in (await admin.describe_configs(resources, names=tuple(TOPIC_KEYS))).values():

@@ -18,7 +18,7 @@ import pytest
 from confluent_kafka import admin as librdkafka
 
 from blumfeld.sync import Producer
-from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceType
+from client.admin.admin import ConfigChange, ConfigResource, ConfigSource, NewTopic, ResourceType
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.security.acls import AclFilter, AclOperation, AclResourceType, Permission
@@ -315,6 +315,30 @@ def test_a_registry_that_the_user_may_not_describe_stops_the_switch(guarded, new
         result = command(guarded, new, step, "--skip-acls")
         assert (result.exit_code, result.output.count(warning)) == (1, 1), result.output
     assert command(guarded, new, "--switch", "--skip-acls", "--skip-schemas").exit_code == 0
+
+
+@pytest.fixture
+def rarely_flushed(tmp_path_factory):
+    yield from side(tmp_path_factory, {"log.flush.interval.messages": "1000"})
+
+
+def test_a_copy_of_the_schemas_does_not_set_their_flushing(rarely_flushed, guarded):
+    """A topic that sets flush.messages=1 makes its cluster flush all commits."""
+    rarely_flushed.fill("_schemas", 0)
+    copy(rarely_flushed, guarded, "_schemas")
+    resource = ConfigResource(ResourceType.TOPIC, "_schemas")
+    (shown,) = guarded.admin.describe_configs([resource], names=["flush.messages"])[resource]
+    assert (shown.value, shown.source) == ("1", ConfigSource.DEFAULT)
+
+
+@pytest.mark.parametrize("other", ["Orders", "orders"])
+def test_the_flushing_of_the_schemas_hides_no_default_from_a_backup(rarely_flushed, tmp_path, other):
+    """Both topics set the same keys, and either is the last by its name."""
+    for name in (other, "_schemas"):
+        rarely_flushed.admin.create_topic(NewTopic(name=name, configs={"cleanup.policy": "compact"}))
+    blumfeld("backup", str(tmp_path), "-b", rarely_flushed.servers)
+    with Folder(tmp_path).for_reading() as manifest:
+        assert manifest.file_defaults["flush.messages"] == "1000"
 
 
 def test_groups_that_the_source_may_hide_stop_the_switch_unless_they_are_named_or_waived(guarded, new):

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from broker.api.admin import broker_loggers
-from broker.api.admin.config_entries import ConfigEntries
+from broker.api.admin.config_entries import ConfigEntries, ConfigSource
 from broker.replication.topic_configs import TopicConfigs
 from cluster.config.keys import BROKER_KEYS, TOPIC_KEYS
 from cluster.config.properties import BrokerProperties
@@ -24,6 +24,7 @@ from cluster.metadata.commands import (
 from cluster.metadata.mirroring import MIRROR_KEY_PREFIX
 from cluster.metadata.records import ResourceType
 from cluster.metadata.results import AlteredConfigs, ConfigsAltered
+from cluster.metadata.topic_names import SYSTEM_TOPICS
 from cluster.wire.messages.configs import (
     AlterableConfig,
     AlterConfigsRequest,
@@ -178,6 +179,22 @@ def test_described_values_match_the_log_config(tmp_path: Path) -> None:
     assert shown["retention.ms"].value == str(log_config.retention_ms) == "77"
     assert shown["segment.bytes"].value == str(log_config.segment_bytes) == "5000"
     assert all(each.synonyms[0].source is each.source for each in shown.values())
+
+
+@pytest.mark.parametrize("flushed", [None, "1"])
+@pytest.mark.parametrize("own", [None, "7"])
+@pytest.mark.parametrize("topic", ["t", *sorted(SYSTEM_TOPICS)])
+def test_a_topic_is_described_as_flushed_if_its_log_is(topic, own, flushed):
+    set_values = {name: {"flush.messages": value} for name, value in ((topic, own), ("other", flushed)) if value}
+    image = cluster_image({name: [partition_image()] for name in (topic, "other")}, topic_configs=set_values)
+    properties = BrokerProperties.of({})
+    configs = TopicConfigs(properties, BROKER_ID)
+    entries = ConfigEntries(broker_id=BROKER_ID, properties=properties, topic_configs=configs)
+    for keys in ((), ("flush.messages",)):
+        (shown,) = (each for each in entries.of_topic(image, topic, keys) if each.key.name == "flush.messages")
+        assert shown.value == shown.synonyms[0].value == str(configs.log_config(image, topic).flush_messages)
+        assert shown.source is (ConfigSource.TOPIC if own else ConfigSource.DEFAULT)
+    assert [each.key.name for each in entries.of_topic(image, topic, ("flush.ms",))] == ["flush.ms"]
 
 
 def test_types_and_documentation_are_returned_on_request(tmp_path: Path) -> None:
