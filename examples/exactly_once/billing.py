@@ -1,7 +1,7 @@
 """Writes one bill for each order, however often this program is killed and started again.
 
 The bills and the consumer's position are committed in one transaction. Read the bills with
-`blumfeld consume bills --from beginning --committed -e`.
+`blumfeld consume bills --from beginning -e`.
 """
 
 import os
