@@ -1,6 +1,6 @@
 """Compares the declared subjects with a schema registry, and registers what it lacks. All methods block."""
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING, Final, TypeVar, cast
 from urllib.parse import quote
@@ -80,8 +80,8 @@ class Subjects:
         subject, plan = self._declared[name], Plan()
         schemas = [Reference(name, position) for position in range(len(subject.schemas))]
         versions = self.registry.versions(name) if exists else []
-        for each in schemas if exists else ():
-            self._look_up(each, versions)
+        if exists and schemas:
+            self._versions |= self._find(schemas, versions)
         found = [self._versions[each] for each in schemas if each in self._versions]
         missing = [each for each in schemas if each not in self._versions]
         if refusal := self._wrong_order(schemas, found, missing):
@@ -143,39 +143,46 @@ class Subjects:
             plan.steps.append(Step("subject", name, f"register {file.name}", RegisterSchema(each)))
         set_level(wanted)
 
-    def _look_up(self, schema: Reference, versions: Sequence[int]) -> None:
-        for text in self._texts_to_look_up(schema, versions):
-            try:
-                found = self.registry.look_up(schema.subject, text)
-                break
-            except SchemaRegistryError as error:
-                # The validation reports an invalid schema.
-                if error.status not in (404, 422):
-                    raise
-        else:
-            return
-        is_last = schema.position == len(self._declared[schema.subject].schemas) - 1
-        # Registering an earlier version again would put it after the newer ones.
-        is_latest = all(each <= found.version for each in versions)
-        if not (is_last and is_latest and self._has_other_indexes(schema, found)):
-            self._versions[schema] = found.version
+    def _find(self, schemas: Sequence[Reference], versions: Sequence[int]) -> dict[Reference, int]:
+        """Return the version of each schema of a subject that needs no registration."""
+        found = {each: self._look_up(each, self._text_of(each)) for each in schemas}
+        last = schemas[-1]
+        if (similar := found[last]) is None or self._has_other_indexes(last, similar):
+            similar = similar or self._look_up_with_stored_imports(last, versions)
+            declared = {each.version for each in found.values() if each}
+            # Registering an earlier version again, in whatever spelling, would put it after the newer ones.
+            if similar and any(each > similar.version and each not in declared for each in versions):
+                found[last] = similar
+                found = {each: it or self._look_up_with_stored_imports(each, versions) for each, it in found.items()}
+            else:
+                found[last] = None
+        return {each: it.version for each, it in found.items() if it}
 
-    def _texts_to_look_up(self, schema: Reference, versions: Sequence[int]) -> Iterator[SchemaText]:
-        """A Protobuf file has a version for each numbering of its messages, and a stored schema may import any."""
-        if text := self._text_of(schema):
-            yield text
+    def _look_up(self, schema: Reference, text: SchemaText | None) -> SchemaVersion | None:
+        try:
+            return text and self.registry.look_up(schema.subject, text)
+        except SchemaRegistryError as error:
+            # The validation reports an invalid schema.
+            if error.status not in (404, 422):
+                raise
+            return None
+
+    def _look_up_with_stored_imports(self, schema: Reference, versions: Sequence[int]) -> SchemaVersion | None:
+        """A Protobuf file can have a version for each serializer's spelling, and a stored schema may import any."""
         file = self._file(schema)
         if file.schema_type != "PROTOBUF" or not file.references:
-            return
+            return None
         subjects = {name: each.subject for name, each in file.references.items()}
-        tried = {tuple(text.references) if text else ()}
-        for version in reversed(versions):
-            stored = self.registry.version(schema.subject, version).schema
-            references = tuple(stored.references)
-            if references not in tried and {each.name: each.subject for each in references} == subjects:
-                tried.add(references)
-                if _are_same_files(self._imports_of(file), self.registry.imports(stored, schema.subject)):
-                    yield SchemaText(file.schema_type, file.text, references)
+        stored = (self.registry.version(schema.subject, each).schema for each in reversed(versions))
+        for references in dict.fromkeys(tuple(each.references) for each in stored):
+            text = SchemaText(file.schema_type, file.text, references)
+            if (
+                {each.name: each.subject for each in references} == subjects
+                and _are_same_files(self._imports_of(file), self.registry.imports(text, schema.subject))
+                and (found := self._look_up(schema, text))
+            ):
+                return found
+        return None
 
     def _has_other_indexes(self, schema: Reference, found: SchemaVersion) -> bool:
         """A lookup can return a version that numbers the nested messages differently, where a registration adds one."""

@@ -240,6 +240,26 @@ def test_an_import_in_another_numbering_does_not_bring_back_an_earlier_version(c
     assert "Added" in registry.imports(registry.version(last).schema)["0.proto"]
 
 
+@pytest.mark.parametrize("registered_again", [0, 1])
+def test_the_importers_of_a_reordered_file_are_registered_again(cluster, tmp_path, registered_again):
+    """Serializers look up a schema with its present imports. An interrupted run may have registered some already."""
+    registry, common, importer = registry_of(cluster), f"reordered-{registered_again}", f"importer-{registered_again}"
+    texts = [f'syntax = "proto3"; import "a.proto"; message O {{ A a = 1; {more} }}' for more in ("", "int32 b = 2;")]
+    for number, text in enumerate(texts):
+        (tmp_path / f"{number}.proto").write_text(text)
+    schemas = [{"file": f"{number}.proto", "references": {"a.proto": common}} for number in range(len(texts))]
+    (tmp_path / "a.proto").write_text('syntax = "proto3"; message A { int32 x = 1; int32 y = 2; }')
+    blumfeld(cluster, "apply f.yaml", {"subjects": {common: {"schemas": "a.proto"}, importer: {"schemas": schemas}}})
+
+    (tmp_path / "a.proto").write_text(reordered := 'syntax = "proto3"; message A { int32 y = 2; int32 x = 1; }')
+    wanted = [SchemaText("PROTOBUF", text, [SchemaReference("a.proto", common, 2)]) for text in texts]
+    if registered_again:
+        registry.register(common, SchemaText("PROTOBUF", reordered))
+        registry.register(importer, wanted[0])
+    blumfeld(cluster, "apply f.yaml")
+    assert [registry.look_up(importer, each).version for each in wanted] == [3, 4]
+
+
 def test_a_queue_that_the_user_cannot_list_counts_as_existing(cluster, tmp_path):
     service = {"acls": {"allow": "alter-configs", "group": "hidden"}, "password": {"variable": "PASSWORD"}}
     blumfeld(cluster, "apply f.yaml", {"services": {"deployer": service}})
