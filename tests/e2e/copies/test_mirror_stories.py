@@ -44,6 +44,7 @@ SETTINGS = {
     "offsets.topic.num.partitions": "1",
 }
 INHERITED = {"min.insync.replicas": "2", "log.cleaner.min.compaction.lag.ms": "86400000"}
+RARELY_FLUSHED = {"log.flush.interval.messages": "1000"}
 #: For each of these, a higher value is safer.
 PROTECTIVE = ("min.insync.replicas", "min.compaction.lag.ms", "retention.ms")
 
@@ -319,7 +320,7 @@ def test_a_registry_that_the_user_may_not_describe_stops_the_switch(guarded, new
 
 @pytest.fixture
 def rarely_flushed(tmp_path_factory):
-    yield from side(tmp_path_factory, {"log.flush.interval.messages": "1000"})
+    yield from side(tmp_path_factory, RARELY_FLUSHED)
 
 
 def test_a_copy_of_the_schemas_does_not_set_their_flushing(rarely_flushed, guarded):
@@ -332,13 +333,16 @@ def test_a_copy_of_the_schemas_does_not_set_their_flushing(rarely_flushed, guard
 
 
 @pytest.mark.parametrize("other", ["Orders", "orders"])
-def test_the_flushing_of_the_schemas_hides_no_default_from_a_backup(rarely_flushed, tmp_path, other):
+def test_the_flushing_of_the_schemas_hides_no_default_from_a_backup(rarely_flushed, tmp_path_factory, tmp_path, other):
     """Both topics set the same keys, and either is the last by its name."""
     for name in (other, "_schemas"):
         rarely_flushed.admin.create_topic(NewTopic(name=name, configs={"cleanup.policy": "compact"}))
     blumfeld("backup", str(tmp_path), "-b", rarely_flushed.servers)
     with Folder(tmp_path).for_reading() as manifest:
         assert manifest.file_defaults["flush.messages"] == "1000"
+    with contextmanager(side)(tmp_path_factory, RARELY_FLUSHED) as alike:
+        restored = blumfeld("restore", str(tmp_path), "-b", alike.servers)
+    assert "flush.messages" not in restored.stdout + restored.stderr
 
 
 def test_groups_that_the_source_may_hide_stop_the_switch_unless_they_are_named_or_waived(guarded, new):
