@@ -122,6 +122,13 @@ class Lab:
             )
             self.run(f"schema register {name}-value {schema}")
 
+    def partitions(self):
+        with Admin(self.admin_config) as admin:
+            return admin.describe_topics(["orders"])["orders"].partitions
+
+    def has_preferred_leaders(self):
+        return all(each.leader_id == each.replicas[0] for each in self.partitions().values())
+
     def contents(self):
         """Return the committed records, the groups' offsets and the schemas."""
         with Admin(self.admin_config) as admin:
@@ -224,11 +231,12 @@ def go_through_a_failover(directory, features):
     with running_lab(directory / "lab", features, 3) as lab:
         lab.set_up()
         check(lab, "before")
-        with Admin(lab.admin_config) as admin:
-            leader = admin.describe_topics(["orders"])["orders"].partitions[0].leader_id
+        leader = lab.partitions()[0].leader_id
         lab.cluster.kill(leader)
         lab.work("during")
         lab.cluster.start(leader)
+        # As in Kafka, a share consumer cannot acknowledge the records that it got from the previous leader.
+        wait_for(lambda: lab.has_preferred_leaders() or None, "return of the leaderships", 90)
         check(lab, "after")
 
 
