@@ -1,11 +1,13 @@
 """The census names the holder of each container."""
 
 import asyncio
+import gc
 from collections import deque
+from functools import cache, lru_cache
 
 import pytest
 
-from tests.soak.census.census import count
+from tests.soak.census.census import count, count_process
 
 # A census follows the references to classes and modules, and so walks all that pytest has collected.
 pytestmark = pytest.mark.long
@@ -36,3 +38,27 @@ def test_the_variables_of_a_waiting_coroutine_are_counted():
     (coroutine := collect()).send(None)
     assert count([coroutine])[collect.__qualname__] == 1234
     coroutine.close()
+
+
+def test_a_cache_without_a_limit_has_the_name_of_its_function_and_one_with_a_limit_is_left_out():
+    def square(number):
+        return number**2
+
+    unlimited, limited = cache(square), lru_cache(maxsize=500)(square)
+    for number in range(300):
+        assert unlimited(number) == limited(number)
+    name = f"cache of {square.__qualname__}"
+    assert count([unlimited, limited])[name] == 300
+    assert name not in count([limited])
+
+
+def test_garbage_that_waits_for_the_collector_is_not_counted():
+    """Python 3.11 frees a closed transport only in a full collection."""
+    gc.disable()
+    try:
+        kept = Holder()
+        for _ in range(10):
+            Holder()
+        assert count_process()["Holder.by_topic"] == 6, kept
+    finally:
+        gc.enable()

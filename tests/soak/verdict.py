@@ -38,6 +38,9 @@ LIMITS = {
     **{f"PendingEvents.{name}": QUEUED_RECORDS_MAX for name in ("_config_values", "_partitions", "_topic_names")},
     # A producer forgets deleted topics once they have 100 partitions together.
     **dict.fromkeys(("Accumulator._partitions", "Sender._topic_ids"), 200),
+    # Its routes stay until the next refresh of the metadata, which is at most 100 rounds with three partitions away.
+    "Intake._routes": 100,
+    **dict.fromkeys(("_Routes.partitions", "_Routes.with_leader"), 300),
 }
 #: As in Kafka, a compacted log keeps an element for each change of its leader. A round moves three such leaders.
 _EPOCHS, _EPOCHS_PER_ROUND_MAX = ("LeaderEpochs._epochs", "LeaderEpochs._starts"), 4

@@ -18,6 +18,7 @@ from types import CodeType, CoroutineType, MemberDescriptorType, ModuleType
 SIGNAL = signal.SIGRTMIN + 1
 _DIRECTORY_VARIABLE = "BLUMFELD_CENSUS_DIRECTORY"
 _CONTAINERS = (dict, list, set, frozenset, deque)
+_CACHE = type(cache(len))
 _WITHOUT_CONTAINERS = {type(None), bool, int, float, str, bytes, CodeType}
 
 
@@ -33,17 +34,25 @@ def install():
 
 def _write():
     file = Path(os.environ[_DIRECTORY_VARIABLE], f"census-{os.getpid()}.json")
-    # Collections would double the time.
+    file.with_suffix(".part").write_text(json.dumps(count_process()))
+    file.with_suffix(".part").rename(file)
+
+
+def count_process():
+    gc.collect()
+    # Further collections would double the time.
     gc.disable()
     # Nodes freeze their objects, which the collector then no longer lists. The modules and tasks lead to those.
     lengths = count([*sys.modules.values(), *gc.get_objects()])
     gc.enable()
-    file.with_suffix(".part").write_text(json.dumps(lengths))
-    file.with_suffix(".part").rename(file)
+    return lengths
 
 
 def count(roots):
-    """A nested container counts for the holder of the outer one, and a shared one for its first holder."""
+    """A nested container counts for the holder of the outer one, and a shared one for its first holder.
+
+    A function's cache counts only if it has no limit.
+    """
     lengths, seen = Counter(), {}
     # A root that is a container is counted only through its holder, which gives it a name.
     pending = deque([([each for each in roots if not issubclass(type(each), (*_CONTAINERS, tuple))], "")])
@@ -55,6 +64,8 @@ def count(roots):
             seen[id(value)] = value
             if issubclass(kind, _CONTAINERS):
                 lengths[holder] += len(value)
+            elif kind is _CACHE and (value is _slots or value.cache_info().maxsize is not None):
+                continue
             elif not issubclass(kind, tuple):
                 name, attributes = _name(value), _attributes(value)
                 seen[id(attributes)] = attributes
@@ -70,6 +81,8 @@ def count(roots):
 def _name(value):
     if type(value) is ModuleType:
         return value.__name__
+    if type(value) is _CACHE:
+        return f"cache of {getattr(value, '__qualname__', 'a callable')}"
     return value.__qualname__ if type(value) in (type, CoroutineType) else type(value).__qualname__
 
 
