@@ -33,6 +33,8 @@ LIMITS = {
     "Journal._entries": 2 * RaftSettings().snapshot_entries,
     "MetadataImage.removed_topics": _IMAGES_MAX * REMOVED_TOPICS_MAX,
     "MetadataImage.removed_topic_ids": _IMAGES_MAX * REMOVED_TOPIC_IDS_MAX,
+    # This task also holds one image's ids, and may be the first holder that a census finds.
+    "DeletedTopics.run": REMOVED_TOPIC_IDS_MAX,
     "Proxy.topic_names": 100_000,
     # The history describes entries only before a query or a snapshot.
     **{f"PendingEvents.{name}": QUEUED_RECORDS_MAX for name in ("_config_values", "_partitions", "_topic_names")},
