@@ -40,6 +40,16 @@ def test_the_variables_of_a_waiting_coroutine_are_counted():
     coroutine.close()
 
 
+def test_an_attribute_holds_a_container_that_a_coroutine_shares():
+    async def wait_with(notes):
+        await asyncio.sleep(0)
+
+    (coroutine := wait_with((holder := Holder()).part.notes)).send(None)
+    for roots in ([coroutine, holder], [holder, coroutine]):
+        assert count(roots).get("Slotted.notes") == 7
+    coroutine.close()
+
+
 def test_a_cache_without_a_limit_has_the_name_of_its_function_and_one_with_a_limit_is_left_out():
     def square(number):
         return number**2

@@ -5,8 +5,9 @@ from itertools import pairwise
 from statistics import median
 from typing import NamedTuple
 
+from broker.log.read.reader import HINTS_MAX
 from cluster.metadata.image import REMOVED_TOPIC_IDS_MAX, REMOVED_TOPICS_MAX
-from controller.history.store import QUEUED_RECORDS_MAX
+from controller.history.store import QUEUED_RECORDS_MAX, SIZE_BYTES_MAX
 from controller.raft.settings import RaftSettings
 
 ELEMENTS, DESCRIPTORS, THREADS, FILES, SERIES, PROCESSOR = (
@@ -33,11 +34,13 @@ LIMITS = {
     "Journal._entries": 2 * RaftSettings().snapshot_entries,
     "MetadataImage.removed_topics": _IMAGES_MAX * REMOVED_TOPICS_MAX,
     "MetadataImage.removed_topic_ids": _IMAGES_MAX * REMOVED_TOPIC_IDS_MAX,
-    # This task also holds one image's ids, and may be the first holder that a census finds.
-    "DeletedTopics.run": REMOVED_TOPIC_IDS_MAX,
     "Proxy.topic_names": 100_000,
     # The history describes entries only before a query or a snapshot.
     **{f"PendingEvents.{name}": QUEUED_RECORDS_MAX for name in ("_config_values", "_partitions", "_topic_names")},
+    # The history is limited in bytes, of which a block takes more than 200.
+    "History._blocks": SIZE_BYTES_MAX // 200,
+    # A broker has 20 logs between rounds. Each remembers some positions of its readers.
+    "LogReader._hints": 20 * HINTS_MAX,
     # A producer forgets deleted topics once they have 100 partitions together.
     **dict.fromkeys(("Accumulator._partitions", "Sender._topic_ids"), 200),
     # Its routes stay until the next refresh of the metadata, which is at most 100 rounds with three partitions away.

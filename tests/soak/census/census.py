@@ -51,13 +51,15 @@ def count_process():
 def count(roots):
     """A nested container counts for the holder of the outer one, and a shared one for its first holder.
 
+    Coroutines come last, because a variable often shares the container of an attribute for a short time.
     A function's cache counts only if it has no limit.
     """
     lengths, seen = Counter(), {}
     # A root that is a container is counted only through its holder, which gives it a name.
     pending = deque([([each for each in roots if not issubclass(type(each), (*_CONTAINERS, tuple))], "")])
-    while pending:
-        values, holder = pending.popleft()
+    variables = deque()
+    while pending or variables:
+        values, holder = (pending or variables).popleft()
         for value in values:
             if (kind := type(value)) in _WITHOUT_CONTAINERS or id(value) in seen:
                 continue
@@ -72,7 +74,7 @@ def count(roots):
                 for key, each in list(attributes.items()):
                     if type(each) not in _WITHOUT_CONTAINERS:
                         pending.append(((each,), f"{name}.{key}"))
-                pending.append((gc.get_referents(value), name))
+                (variables if kind is CoroutineType else pending).append((gc.get_referents(value), name))
                 continue
             pending.append((gc.get_referents(value), holder))
     return {holder: length for holder, length in lengths.items() if length}
