@@ -84,7 +84,7 @@ class Subjects:
             self._versions |= self._find(schemas, versions)
         found = [self._versions[each] for each in schemas if each in self._versions]
         missing = [each for each in schemas if each not in self._versions]
-        if refusal := self._wrong_order(schemas, found, missing):
+        if refusal := self._wrong_order(schemas, found, missing) or self._outdated(schemas, versions):
             return Plan(refusals=[f"subject {name} {refusal}"])
         if found and not missing and (newer := [each for each in versions if each > found[-1]]):
             plan.omitted.append(f"subject {name}: the newer version {', '.join(map(str, newer))}")
@@ -113,6 +113,22 @@ class Subjects:
         if contents and any(each != contents[-1] for each in contents[contents.index(contents[-1]) :]):
             return f"lists the schema of {self._file(missing[-1]).name} again, which adds no version -> {advice}"
         return None
+
+    def _outdated(self, schemas: Sequence[Reference], versions: Sequence[int]) -> str | None:
+        """Return why the last schema would replace a newer one. A registry takes it for new if its references are."""
+        if not (schemas and versions) or (last := schemas[-1]) in self._versions or not self._file(last).references:
+            return None
+        if self._declares_latest(schemas, versions):
+            return None
+        stored = (self.registry.version(last.subject, each) for each in versions[:-1])
+        copies, text = [each for each in stored if self._is_same_file(last, each)], self._text_of(last)
+        if not copies or (text and any(list(each.schema.references) == text.references for each in copies)):
+            return None
+        return (
+            f"has {self._file(last).name} as version {copies[-1].version} with other references, and the newer version "
+            f"{versions[-1]}, which it would replace as the latest -> add the newer schema to the file; to return to "
+            "the earlier one, delete the newer versions"
+        )
 
     def _plan_versions(self, plan: Plan, name: str, missing: Sequence[Reference], versions: Sequence[int]) -> None:
         level = present = self.registry.compatibility(name)
@@ -145,20 +161,19 @@ class Subjects:
 
     def _find(self, schemas: Sequence[Reference], versions: Sequence[int]) -> dict[Reference, int]:
         """Return the version of each schema of a subject that needs no registration."""
-        found = {each: self._look_up(each, self._text_of(each)) for each in schemas}
+        found = {each: it for each in schemas if (it := self._look_up(each))}
         last = schemas[-1]
-        if (similar := found[last]) is None or self._has_other_indexes(last, similar):
-            similar = similar or self._look_up_with_stored_imports(last, versions)
-            declared = {each.version for each in found.values() if each}
-            # Registering an earlier version again, in whatever spelling, would put it after the newer ones.
-            if similar and any(each > similar.version and each not in declared for each in versions):
-                found[last] = similar
-                found = {each: it or self._look_up_with_stored_imports(each, versions) for each, it in found.items()}
-            else:
-                found[last] = None
-        return {each: it.version for each, it in found.items() if it}
+        # Registering an earlier version again with other indexes would put it after the newer ones.
+        if (
+            last in found
+            and self._has_other_indexes(last, found[last])
+            and (found[last].version == versions[-1] or self._declares_latest(schemas, versions))
+        ):
+            del found[last]
+        return {each: it.version for each, it in found.items()}
 
-    def _look_up(self, schema: Reference, text: SchemaText | None) -> SchemaVersion | None:
+    def _look_up(self, schema: Reference) -> SchemaVersion | None:
+        text = self._text_of(schema)
         try:
             return text and self.registry.look_up(schema.subject, text)
         except SchemaRegistryError as error:
@@ -167,22 +182,26 @@ class Subjects:
                 raise
             return None
 
-    def _look_up_with_stored_imports(self, schema: Reference, versions: Sequence[int]) -> SchemaVersion | None:
-        """A Protobuf file can have a version for each serializer's spelling, and a stored schema may import any."""
+    def _declares_latest(self, schemas: Sequence[Reference], versions: Sequence[int]) -> bool:
+        latest = self.registry.version(schemas[0].subject, versions[-1])
+        return any(self._is_same_file(each, latest) for each in reversed(schemas))
+
+    def _is_same_file(self, schema: Reference, stored: SchemaVersion) -> bool:
+        """Ignore the spelling, the message indexes and what the imports contain."""
         file = self._file(schema)
-        if file.schema_type != "PROTOBUF" or not file.references:
-            return None
-        subjects = {name: each.subject for name, each in file.references.items()}
-        stored = (self.registry.version(schema.subject, each).schema for each in reversed(versions))
-        for references in dict.fromkeys(tuple(each.references) for each in stored):
-            text = SchemaText(file.schema_type, file.text, references)
-            if (
-                {each.name: each.subject for each in references} == subjects
-                and _are_same_files(self._imports_of(file), self.registry.imports(text, schema.subject))
-                and (found := self._look_up(schema, text))
-            ):
-                return found
-        return None
+        if file.schema_type != stored.schema.schema_type:
+            return False
+        imports = self.registry.imports(stored.schema, stored.subject)
+        try:
+            own, other = (
+                formats.parse(file.schema_type, each, imports, strict=False).fingerprint(
+                    normalize=True, ignore_indexes=True
+                )
+                for each in (file.text, stored.schema.text)
+            )
+        except InvalidSchema:
+            return False
+        return own == other
 
     def _has_other_indexes(self, schema: Reference, found: SchemaVersion) -> bool:
         """A lookup can return a version that numbers the nested messages differently, where a registration adds one."""
@@ -268,20 +287,6 @@ def parse_stored(registry: SchemaRegistry, version: SchemaVersion) -> TypedSchem
     """Raises InvalidSchema and SchemaRegistryError."""
     text, subject = version.schema, version.subject
     return text.schema_type, formats.parse(text.schema_type, text.text, registry.imports(text, subject), strict=False)
-
-
-def _are_same_files(one: Mapping[str, str], other: Mapping[str, str]) -> bool:
-    """Return whether two sets of Protobuf files differ at most in their spelling and their message indexes."""
-
-    def fingerprint(name: str, files: Mapping[str, str]) -> str:
-        return formats.parse("PROTOBUF", files[name], files, strict=False).fingerprint(
-            normalize=True, ignore_indexes=True
-        )
-
-    try:
-        return one.keys() == other.keys() and all(fingerprint(name, one) == fingerprint(name, other) for name in one)
-    except InvalidSchema:
-        return False
 
 
 def conflicts_of(level: str, new: TypedSchema, compared: Iterable[TypedSchema]) -> list[str]:

@@ -231,13 +231,56 @@ def test_an_import_in_another_numbering_does_not_bring_back_an_earlier_version(c
         text = f'import "{level - 1}.proto"; message M{level} {{ M{level - 1} m = 1; }}'
         add(text, text, *[text.replace("}", "int32 added = 2; }")] * (level == depth))
     last = references[0].subject
-    blumfeld(cluster, "apply f.yaml", {"subjects": subjects})
+    assert f"refused: subject {last} has" in blumfeld(cluster, "apply f.yaml", {"subjects": subjects}, 1).output
     assert registry.versions(last) == [1, 2]
-    assert f"subject {last}: the newer version 2" in json.dumps(plan(cluster))
 
-    (tmp_path / "0.proto").write_text(f'syntax = "proto3"; {first} message Added {{}}')
+    (tmp_path / f"{depth}.proto").write_text(registry.version(last).schema.text)
     blumfeld(cluster, "apply f.yaml")
-    assert "Added" in registry.imports(registry.version(last).schema)["0.proto"]
+    assert "added" in registry.version(last).schema.text
+
+
+@pytest.mark.parametrize("kind", ["avro", "protobuf"])
+@pytest.mark.parametrize("change", ["edited", "renamed"])
+def test_other_imports_do_not_make_an_earlier_version_the_latest(cluster, tmp_path, kind, change):
+    """The file has gone back to the importer's first text. Then the import, or the name of its subject, changes."""
+
+    def record(name, *fields):
+        if kind == "avro":
+            members = [{"name": each, "type": ["null", type], "default": None} for type, each in fields]
+            return json.dumps({"type": "record", "name": name, "fields": members})
+        members = " ".join(f"{type} {each} = {number};" for number, (type, each) in enumerate(fields, 1))
+        return f"""syntax = "proto3"; {'import "A";' * (name == "O")} message {name} {{ {members} }}"""
+
+    def apply(subject, imported, *importers, exit_code=0):
+        schemas = [{"file": f"{each}", "type": kind, "references": {"A": subject}} for each in range(len(importers))]
+        for file, text in [("a", imported), *enumerate(importers)]:
+            (tmp_path / f"{file}").write_text(text)
+        subjects = {subject: {"schemas": [{"file": "a", "type": kind}]}, importer: {"schemas": schemas}}
+        return blumfeld(cluster, "apply f.yaml", {"subjects": subjects}, exit_code).output
+
+    registry, importer, common = registry_of(cluster), f"back-{kind}-{change}", f"common-{kind}-{change}"
+    old, new = record("O", ("A", "a")), record("O", ("A", "a"), ("string", "added"))
+    for text in (old, new, old):
+        apply(common, record("A"), text)
+    changed = (common, record("A", ("string", "x"))) if change == "edited" else (f"{common}-2", record("A"))
+    assert "as version 1 with other references, and the newer version 2" in apply(*changed, old, exit_code=1)
+    assert registry.versions(importer) == [1, 2]
+    apply(*changed, old, new)
+    assert "added" in registry.version(importer).schema.text
+
+
+def test_a_later_copy_of_the_importer_is_no_newer_version(cluster, tmp_path):
+    """Each edit of the import adds such a copy. The last edit differs from the first text only in its order."""
+    text = 'syntax = "proto3"; import "a.proto"; message O { A a = 1; }'
+    (tmp_path / "o.proto").write_text(text)
+    schemas = [{"file": "o.proto", "references": {"a.proto": "copied-import"}}]
+    subjects = {"copied-import": {"schemas": "a.proto"}, "copied": {"schemas": schemas}}
+    for version, fields in enumerate(("xy", "xyz", "yx"), 1):
+        members = " ".join(f"int32 {each} = {ord(each)};" for each in fields)
+        (tmp_path / "a.proto").write_text(f'syntax = "proto3"; message A {{ {members} }}')
+        blumfeld(cluster, "apply f.yaml", {"subjects": subjects})
+        wanted = SchemaText("PROTOBUF", text, [SchemaReference("a.proto", "copied-import", version)])
+        assert registry_of(cluster).look_up("copied", wanted).version == version
 
 
 @pytest.mark.parametrize("registered_again", [0, 1])
