@@ -147,3 +147,13 @@ def test_truncation_removes_a_batch_from_the_leaders_tail_cache(tmp_path: Path) 
     broker.log.append_as_follower(later.log.read(1, 1000).data)
     read_everywhere(broker.log)
     assert read_values(broker.log) == [b"both", b"yours"]
+
+
+def test_a_reader_remembers_a_limited_number_of_positions(tmp_path: Path) -> None:
+    log = Broker(tmp_path).log
+    for _ in range(3 * reader.HINTS_MAX):
+        log.append_as_leader(plain(b"a record"), 0, NOW)
+    cold, end_offset = LogReader(log._segments, BatchTail(), log.epochs), log.log_end_offset
+    for offset in reversed(range(end_offset)):
+        cold.read(offset, 1, end_offset, end_offset, min_one_batch=True)
+    assert len(cold._hints) == reader.HINTS_MAX
