@@ -37,7 +37,7 @@ def bars(found: Mapping[str, Row]) -> str:
     for place, (label, row) in enumerate(found.items()):
         y, value = line * (place + 1.5), row.advantage
         begin, end = sorted((x(1), x(value)))
-        colour = _GREY if row.is_about_equal else _COLOURS[1] if row.is_worse else _COLOURS[0]
+        colour = _GREY if row.is_about_equal or row.ranges_overlap else _COLOURS[1] if row.is_worse else _COLOURS[0]
         parts.append(_text(left - 10, y + 4, label, "end"))
         parts.append(f'<rect x="{begin:.1f}" y="{y - 6:.1f}" width="{end - begin:.1f}" height="12" fill="{colour}"/>')
         parts.append(_text(end + 6, y + 4, row.verdict))

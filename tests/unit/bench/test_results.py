@@ -113,7 +113,9 @@ def test_a_verdict_says_if_the_ranges_overlap(root):
     found = measured()
     ours, theirs = ([{"mb_s": each, **WARM} for each in values] for values in ((90, 200, 210), (80, 100, 110)))
     found.put("write-1k", "", {"Ours": ours, "Theirs": theirs}, [])
-    (manual,) = pages.update(found, Table("main", (Published("write-1k", "mb_s", "writing", "MB/s"),)), root)
+    table = Table("main", (Published("write-1k", "mb_s", "writing", "MB/s"),), "chart.svg")
+    manual, chart = pages.update(found, table, root)
+    assert re.findall('height="12" fill="([^"]*)"', chart.read_text()) == [plots._GREY]
     assert (
         "| 200 MB/s (90 to 210) | 100 MB/s (80 to 110) | 2 times better, but the ranges overlap |" in manual.read_text()
     )
