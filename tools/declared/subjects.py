@@ -126,7 +126,7 @@ class Subjects:
             return None
         return (
             f"has {self._file(last).name} as version {copies[-1].version} with other references, and the newer version "
-            f"{versions[-1]}, which it would replace as the latest -> add the newer schema to the file; to return to "
+            f"{versions[-1]}, which it would replace as the latest -> declare the newer schema instead; to return to "
             "the earlier one, delete the newer versions"
         )
 
@@ -187,21 +187,11 @@ class Subjects:
         return any(self._is_same_file(each, latest) for each in reversed(schemas))
 
     def _is_same_file(self, schema: Reference, stored: SchemaVersion) -> bool:
-        """Ignore the spelling, the message indexes and what the imports contain."""
-        file = self._file(schema)
-        if file.schema_type != stored.schema.schema_type:
-            return False
-        imports = self.registry.imports(stored.schema, stored.subject)
-        try:
-            own, other = (
-                formats.parse(file.schema_type, each, imports, strict=False).fingerprint(
-                    normalize=True, ignore_indexes=True
-                )
-                for each in (file.text, stored.schema.text)
-            )
-        except InvalidSchema:
-            return False
-        return own == other
+        """Ignore what the stored version imports. An Avro version can also have the declared imports inline."""
+        file, imports = self._file(schema), self.registry.imports(stored.schema, stored.subject)
+        own = (_fingerprint(file.schema_type, file.text, each) for each in (imports, self._imports_of(file)))
+        other = _fingerprint(stored.schema.schema_type, stored.schema.text, imports)
+        return other is not None and other in own
 
     def _has_other_indexes(self, schema: Reference, found: SchemaVersion) -> bool:
         """A lookup can return a version that numbers the nested messages differently, where a registration adds one."""
@@ -287,6 +277,15 @@ def parse_stored(registry: SchemaRegistry, version: SchemaVersion) -> TypedSchem
     """Raises InvalidSchema and SchemaRegistryError."""
     text, subject = version.schema, version.subject
     return text.schema_type, formats.parse(text.schema_type, text.text, registry.imports(text, subject), strict=False)
+
+
+def _fingerprint(schema_type: str, text: str, imports: Mapping[str, str]) -> tuple[str, str] | None:
+    """Ignore the spelling and the message indexes. Return None if the text is invalid with these imports."""
+    try:
+        parsed = formats.parse(schema_type, text, imports, strict=False)
+        return schema_type, parsed.fingerprint(normalize=True, ignore_indexes=True)
+    except InvalidSchema:
+        return None
 
 
 def conflicts_of(level: str, new: TypedSchema, compared: Iterable[TypedSchema]) -> list[str]:

@@ -265,8 +265,36 @@ def test_other_imports_do_not_make_an_earlier_version_the_latest(cluster, tmp_pa
     changed = (common, record("A", ("string", "x"))) if change == "edited" else (f"{common}-2", record("A"))
     assert "as version 1 with other references, and the newer version 2" in apply(*changed, old, exit_code=1)
     assert registry.versions(importer) == [1, 2]
-    apply(*changed, old, new)
+    apply(*changed, new)
     assert "added" in registry.version(importer).schema.text
+
+
+@pytest.mark.parametrize("is_behind", [False, True])
+def test_a_version_with_its_import_inline_is_the_same_avro_schema(cluster, tmp_path, is_behind):
+    """Serializers register such texts. The newer version has one more field, in the importer or in the import."""
+    registry, name = registry_of(cluster), f"inline-{is_behind}"
+    added = [{"name": "added", "type": "int", "default": 0}]
+    imported = {"type": "record", "name": "A", "fields": [] if is_behind else added}
+
+    def importer(inner, more=()):
+        return json.dumps({"type": "record", "name": "O", "fields": [{"name": "a", "type": inner}, *more]})
+
+    def apply(inner, exit_code=0):
+        (tmp_path / "a.avsc").write_text(json.dumps(inner))
+        schemas = [{"file": "o.avsc", "references": {"A": f"{name}-a"}}]
+        subjects = {f"{name}-a": {"schemas": "a.avsc"}, name: {"schemas": schemas}}
+        return blumfeld(cluster, "apply f.yaml", {"subjects": subjects}, exit_code).output
+
+    (tmp_path / "o.avsc").write_text(importer("A"))
+    if is_behind:
+        for more in ((), added):
+            registry.register(name, SchemaText("AVRO", importer(imported, more)))
+        assert "and the newer version 2" in apply(imported, exit_code=1)
+    else:
+        apply(imported | {"fields": []})
+        registry.register(name, SchemaText("AVRO", importer(imported)))
+        apply(imported)
+    assert "added" in str(registry.imports(latest := registry.version(name).schema)) + latest.text
 
 
 def test_a_later_copy_of_the_importer_is_no_newer_version(cluster, tmp_path):
