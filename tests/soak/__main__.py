@@ -29,6 +29,8 @@ from tests.soak.workers import Workers
 PERIOD_S = 3.0
 #: Node 1 is never killed, because a restart would hide what it has leaked.
 KILLED_NODES = (2, 3)
+#: Each election has two candidates.
+ELECTIONS_MAX = 20
 #: How long a killed node stays down. The workers go on meanwhile, and the rounds wait.
 DOWN_S = 10
 #: A census of all containers takes seconds, so a run has only this many, all after its warm-up.
@@ -44,6 +46,7 @@ def soak(directory, minutes, kill_every_s, settings):
         servers = ("--tiered", "--faults", f"--metrics-port={free_ports(3)}")
         output = blumfeld("up", "--detach", "--dir", str(directory), *servers).stdout
         cluster = replace(cluster, local=load(directory))
+        elect_lasting_controller(cluster)
         with (
             closing(Rounds(cluster, re.search(r"console: (\S+)", output)[1])) as rounds,
             closing(Workers(cluster)) as workers,
@@ -56,6 +59,23 @@ def soak(directory, minutes, kill_every_s, settings):
             return run_rounds(cluster, rounds, figures, 60 * minutes, kill_every_s), workers.finish()
     finally:
         blumfeld("down", "--dir", str(directory))
+
+
+def elect_lasting_controller(cluster):
+    """The active controller needs twice the CPU time of the others, so a later election would look like growth."""
+    for _ in range(ELECTIONS_MAX):
+        if (node_id := cluster.active_controller()) not in KILLED_NODES:
+            return
+        print(f"killing node {node_id}, so that node 1 can become the active controller", flush=True)
+        restart(cluster, node_id)
+    raise AssertionError(f"node 1 has won none of {ELECTIONS_MAX} elections")
+
+
+def restart(cluster, node_id):
+    cluster.kill(node_id)
+    time.sleep(DOWN_S)
+    cluster.start(node_id)
+    blumfeld("cluster", "status", "--wait", "--timeout=80s", "--dir", str(cluster.local.directory))
 
 
 def run_rounds(cluster, rounds, figures, duration_s, kill_every_s):
@@ -76,10 +96,7 @@ def run_rounds(cluster, rounds, figures, duration_s, kill_every_s):
         if time.monotonic() >= kill_s:
             node_id, kill_s = next(victims), time.monotonic() + kill_every_s
             print(f"{time.strftime('%H:%M:%S')}  killing node {node_id} after round {len(samples)}", flush=True)
-            cluster.kill(node_id)
-            time.sleep(DOWN_S)
-            cluster.start(node_id)
-            blumfeld("cluster", "status", "--wait", "--timeout=80s", "--dir", str(cluster.local.directory))
+            restart(cluster, node_id)
             figures.follow(cluster.node(node_id))
             # A long run outlasts the rotation of the logs.
             check_logs(cluster.local.directory)
