@@ -135,8 +135,19 @@ def aiokafka_copier(bootstrap: str, source: str, target: str, group: str, transa
 async def _copy_with_aiokafka(
     bootstrap: str, source: str, target: str, group: str, transactional_id: str, batch: int
 ) -> None:
+    in_transaction = asyncio.Lock()
+
+    class Listener(aiokafka.ConsumerRebalanceListener):
+        """After a rebalance, aiokafka resumes at the committed offsets, without waiting for an open transaction."""
+
+        async def on_partitions_revoked(self, revoked: object) -> None:
+            async with in_transaction:
+                pass
+
+        async def on_partitions_assigned(self, assigned: object) -> None:
+            pass
+
     consumer = aiokafka.AIOKafkaConsumer(
-        source,
         bootstrap_servers=bootstrap.split(","),
         group_id=group,
         session_timeout_ms=_SESSION_TIMEOUT_MS,
@@ -147,6 +158,7 @@ async def _copy_with_aiokafka(
         # aiokafka 0.14 keeps asking a former leader for a partition's first offset until its metadata expires.
         metadata_max_age_ms=5000,
     )
+    consumer.subscribe([source], listener=Listener())
     await consumer.start()
     while True:
         producer = aiokafka.AIOKafkaProducer(
@@ -161,7 +173,7 @@ async def _copy_with_aiokafka(
                 batches = await consumer.getmany(timeout_ms=100, max_records=batch)
                 if not batches:
                     continue
-                async with producer.transaction():
+                async with in_transaction, producer.transaction():
                     offsets = {}
                     for partition, records in batches.items():
                         for record in records:
