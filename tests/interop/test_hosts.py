@@ -72,9 +72,11 @@ class Trial:
     def taken(self):
         return (self.directory / "taken").read_text().split()
 
+    def stored(self):
+        return blumfeld("consume", self.topic, "--from=beginning", "-e", "-b", self.bootstrap).stdout.split()
+
     def check(self):
-        stored = blumfeld("consume", self.topic, "--from=beginning", "-e", "-b", self.bootstrap).stdout.split()
-        assert sorted(stored) == sorted(self.taken()) == sorted(self.values)
+        assert sorted(self.stored()) == sorted(self.taken()) == sorted(self.values)
 
 
 @pytest.fixture
@@ -95,12 +97,16 @@ def test_a_web_server_loses_no_record(trial, name):
     trial.check()
 
 
-def test_celery_loses_no_record(trial):
+@pytest.mark.parametrize("replaces_children", [False, True])
+def test_celery_loses_no_record(trial, replaces_children):
+    """With this transport, a thread of Celery forks the replacements, and its end sends them SIGKILL at a shutdown."""
     (trial.directory / "queue").mkdir()
     trial.run("import application; list(map(application.send_task.delay, {values}))")
-    options = ["--concurrency=2", "--max-tasks-per-child=2", "--without-mingle", "--without-gossip"]
+    options = ["--concurrency=2", "--without-mingle", "--without-gossip"]
+    options += ["--max-tasks-per-child=1"] * replaces_children
+    done = trial.stored if replaces_children else trial.taken
     with trial.python("-m", "celery", "-A", "application:celery", "worker", *options) as worker:
-        wait_for(lambda: len(trial.taken()) == len(trial.values) or None, "all tasks", WAIT_S)
+        wait_for(lambda: len(done()) == len(trial.values) or None, "all tasks", WAIT_S)
         worker.terminate()
     trial.check()
 
