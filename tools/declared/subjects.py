@@ -121,7 +121,7 @@ class Subjects:
         if self._declares_latest(schemas, versions):
             return None
         stored = (self.registry.version(last.subject, each) for each in versions[:-1])
-        copies, text = [each for each in stored if self._is_same_file(last, each)], self._text_of(last)
+        copies, text = [each for each in stored if self._is_copy(each, [last])], self._text_of(last)
         if not copies or (text and any(list(each.schema.references) == text.references for each in copies)):
             return None
         return (
@@ -183,15 +183,20 @@ class Subjects:
             return None
 
     def _declares_latest(self, schemas: Sequence[Reference], versions: Sequence[int]) -> bool:
-        latest = self.registry.version(schemas[0].subject, versions[-1])
-        return any(self._is_same_file(each, latest) for each in reversed(schemas))
+        return self._is_copy(self.registry.version(schemas[0].subject, versions[-1]), reversed(schemas))
 
-    def _is_same_file(self, schema: Reference, stored: SchemaVersion) -> bool:
-        """Ignore what the stored version imports. An Avro version can also have the declared imports inline."""
-        file, imports = self._file(schema), self.registry.imports(stored.schema, stored.subject)
-        own = (_fingerprint(file.schema_type, file.text, each) for each in (imports, self._imports_of(file)))
-        other = _fingerprint(stored.schema.schema_type, stored.schema.text, imports)
-        return other is not None and other in own
+    def _is_copy(self, stored: SchemaVersion, schemas: Iterable[Reference]) -> bool:
+        """Return whether a version has the text of one of the schemas, whatever the version imports.
+
+        An Avro version can also have the declared imports inline.
+        """
+        imports = self.registry.imports(stored.schema, stored.subject)
+        wanted = _fingerprint(stored.schema.schema_type, stored.schema.text, imports)
+        return wanted is not None and any(
+            _fingerprint(file.schema_type, file.text, each) == wanted
+            for file in map(self._file, schemas)
+            for each in (imports, self._imports_of(file))
+        )
 
     def _has_other_indexes(self, schema: Reference, found: SchemaVersion) -> bool:
         """A lookup can return a version that numbers the nested messages differently, where a registration adds one."""

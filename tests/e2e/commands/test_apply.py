@@ -251,10 +251,10 @@ def test_other_imports_do_not_make_an_earlier_version_the_latest(cluster, tmp_pa
         members = " ".join(f"{type} {each} = {number};" for number, (type, each) in enumerate(fields, 1))
         return f"""syntax = "proto3"; {'import "A";' * (name == "O")} message {name} {{ {members} }}"""
 
-    def apply(subject, imported, *importers, exit_code=0):
-        schemas = [{"file": f"{each}", "type": kind, "references": {"A": subject}} for each in range(len(importers))]
-        for file, text in [("a", imported), *enumerate(importers)]:
-            (tmp_path / f"{file}").write_text(text)
+    def apply(subject, imported, importing, exit_code=0):
+        (tmp_path / "a").write_text(imported)
+        (tmp_path / "o").write_text(importing)
+        schemas = [{"file": "o", "type": kind, "references": {"A": subject}}]
         subjects = {subject: {"schemas": [{"file": "a", "type": kind}]}, importer: {"schemas": schemas}}
         return blumfeld(cluster, "apply f.yaml", {"subjects": subjects}, exit_code).output
 
