@@ -31,6 +31,16 @@ def test_a_container_with_a_known_limit_may_grow_up_to_it(start, is_growing):
     assert bool(growing_containers(censuses)) == is_growing
 
 
+@pytest.mark.parametrize(
+    ("topics", "is_growing"), [((46, 5, 52, 10, 54, 15, 52, 28, 64), False), (range(50, 950, 100), True)]
+)
+def test_a_cache_of_metadata_may_be_fuller_at_each_census_until_its_next_refresh(topics, is_growing):
+    censuses = [
+        {"rest-proxy MetadataCache.topics": each, "rest-proxy TopicMetadata.partitions": 3 * each} for each in topics
+    ]
+    assert len(growing_containers(censuses)) == 2 * is_growing
+
+
 @pytest.mark.parametrize(("per_round", "is_growing"), [(3, False), (7, True)])
 def test_only_the_leader_epochs_of_compacted_logs_may_grow(per_round, is_growing):
     censuses = [{"broker-1 LeaderEpochs._epochs": 700 + per_round * 75 * each} for each in range(15)]

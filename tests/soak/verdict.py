@@ -43,9 +43,9 @@ LIMITS = {
     "LogReader._hints": 20 * HINTS_MAX,
     # A producer forgets deleted topics once they have 100 partitions together.
     **dict.fromkeys(("Accumulator._partitions", "Sender._topic_ids"), 200),
-    # Its routes stay until the next refresh of the metadata, which is at most 100 rounds with three partitions away.
-    "Intake._routes": 100,
-    **dict.fromkeys(("_Routes.partitions", "_Routes.with_leader"), 300),
+    # Their metadata and routes stay until the next refresh, which is at most 100 rounds with three partitions away.
+    **dict.fromkeys(("MetadataCache.topics", "MetadataCache._names", "Intake._routes"), 100),
+    **dict.fromkeys(("TopicMetadata.partitions", "_Routes.partitions", "_Routes.with_leader"), 300),
 }
 #: As in Kafka, a compacted log keeps an element for each change of its leader. A round moves three such leaders.
 _EPOCHS, _EPOCHS_PER_ROUND_MAX = ("LeaderEpochs._epochs", "LeaderEpochs._starts"), 4
