@@ -92,10 +92,12 @@ GARBAGE = {
     "an array longer than the frame": request(3, 4, struct.pack(">i", 2**31 - 1)),
     "an array of a negative size": request(3, 4, struct.pack(">i", -5)),
     "a client id that is longer than the frame": struct.pack(">ihhih", 10, 3, 4, 1, 500),
-    "TLS": bytes.fromhex("1603010200010001fc0303") + bytes(200),
+    "TLS": bytes.fromhex("1603010200010001fc0303") + bytes(506),
     "HTTP": b"GET / HTTP/1.1\r\nHost: example\r\n\r\n",
     "noise": bytes(range(255, 127, -1)),
 }
+#: A broker waits for the whole record, which says whether the peer is a node.
+INCOMPLETE_TLS = GARBAGE["TLS"][:200]
 
 
 @pytest.mark.parametrize("case", GARBAGE)
@@ -128,9 +130,10 @@ def test_the_log_names_the_protocol_of_a_client_on_the_wrong_port(cluster: Clust
     assert "PLAINTEXT" in wait_for_log_line(cluster, 2, words)
 
 
-def test_a_connection_with_an_incomplete_request_is_closed_when_idle(cluster: Cluster) -> None:
+@pytest.mark.parametrize("data", [struct.pack(">i", 50_000_000) + b"\0", INCOMPLETE_TLS], ids=["Kafka", "TLS"])
+def test_a_connection_with_an_incomplete_request_is_closed_when_idle(cluster: Cluster, data: bytes) -> None:
     with Raw(any_port(cluster)) as raw:
-        raw.send(struct.pack(">i", 50_000_000) + b"\0")
+        raw.send(data)
         assert raw.closes(3 * IDLE_MS / 1000)
 
 
@@ -138,7 +141,7 @@ def test_two_thousand_junk_connections_do_not_harm_the_node(cluster: Cluster) ->
     pid = cluster.node(3).pid
     assert pid is not None
     broker = roles(pid)["broker-3"]
-    cases = list(GARBAGE.values())
+    cases = [*GARBAGE.values(), INCOMPLETE_TLS]
 
     def strangers(count: int) -> None:
         for number in range(count):
