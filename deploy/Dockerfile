@@ -60,7 +60,7 @@ RUN cd /usr/local/lib/blumfeld && python -m compileall -q . && mkdir -p /opt/kaf
     && names=$(python -c "from kafka_tools.__main__ import *; print(*TOOLS, *OTHERS)") \
     && for name in $names; do link "$PWD/kafka-tool" "$name"; done
 
-ENV LANG=C.UTF-8 HOME=/tmp KAFKA_HOME=/opt/kafka PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1
+ENV LANG=C.UTF-8 HOME=/tmp KAFKA_HOME=/opt/kafka PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1 BLUMFELD_IMAGE=1
 USER 1000:1000
 WORKDIR /var/lib/blumfeld
 VOLUME /var/lib/blumfeld

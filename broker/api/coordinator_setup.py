@@ -212,6 +212,6 @@ def _group_config(properties: BrokerProperties, agreed: Mapping[str, str]) -> Gr
         single_partition_delay_ms=properties.integer("blumfeld.group.single.partition.delay.ms"),
         size_max=int(agreed["group.max.size"]),
         offset_metadata_bytes_max=int(agreed["offset.metadata.max.bytes"]),
-        offsets_retention_ms=int(agreed["offsets.retention.minutes"]) * 60_000,
+        offsets_retention_ms=max(int(agreed["offsets.retention.minutes"]) * 60_000, -1),
         offsets_retention_check_interval_ms=properties.integer("offsets.retention.check.interval.ms"),
     )

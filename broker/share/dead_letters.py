@@ -6,7 +6,6 @@ configure a group must not allow writing to any topic, so the topic has to opt i
 
 import logging
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import replace
 from typing import Final, NamedTuple
 
 from broker.metadata.commands import Controller, submit_and_wait
@@ -18,11 +17,16 @@ from broker.share.log_scan import LogAccess
 from broker.share.settings import DeliverySettings
 from broker.share.window import GivenUp
 from cluster.config.keys import TOPIC_KEYS
-from cluster.config.share_defaults import DEAD_LETTER_PREFIX, DEAD_LETTER_TOPIC
+from cluster.config.share_defaults import (
+    DEAD_LETTER_AUTO_CREATE,
+    DEAD_LETTER_OPT_IN,
+    DEAD_LETTER_PREFIX,
+    DEAD_LETTER_TOPIC,
+)
 from cluster.diagnostics.rate_limited_log import RateLimitedLog
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, format_uuid
-from cluster.metadata.commands import ConfigValue, CreateTopics
+from cluster.metadata.commands import CreateTopics
 from cluster.metadata.image import TopicImage
 from cluster.metadata.results import CommandFailed
 from cluster.records.batch import parse_header
@@ -32,8 +36,6 @@ from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, 
 
 log = logging.getLogger(__name__)
 
-_OPT_IN: Final = "errors.deadletterqueue.group.enable"
-_AUTO_CREATE: Final = "errors.deadletterqueue.auto.create.topics.enable"
 _HEADER_PREFIX: Final = "__dlq.errors."
 #: The causes, in Kafka's words.
 _REJECTED: Final = "Offset rejected by client."
@@ -130,18 +132,15 @@ class DeadLetterWriter:
         topic = image.topic(name)
         if topic is None:
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "the topic is being created")
-        if not TOPIC_KEYS[_OPT_IN].parse(image.topic_config(name).get(_OPT_IN, "false")):
-            raise KafkaError(ErrorCode.INVALID_CONFIG, f"the topic needs {_OPT_IN}=true")
+        if not TOPIC_KEYS[DEAD_LETTER_OPT_IN].parse(image.topic_config(name).get(DEAD_LETTER_OPT_IN, "false")):
+            raise KafkaError(ErrorCode.INVALID_CONFIG, f"the topic needs {DEAD_LETTER_OPT_IN}=true")
         return topic
 
     async def _create_topic(self, name: str) -> None:
-        if not self._properties.get(_AUTO_CREATE):
-            raise KafkaError(ErrorCode.INVALID_CONFIG, f"create the topic with {_OPT_IN}=true")
+        if not self._properties.get(DEAD_LETTER_AUTO_CREATE):
+            raise KafkaError(ErrorCode.INVALID_CONFIG, f"create the topic with {DEAD_LETTER_OPT_IN}=true")
         topic = TopicDefaults(self._properties).new_topic(self._controller.image, name)
-        # A compacted topic refuses a dead letter without a key.
-        configs = (ConfigValue(key=_OPT_IN, value="true"), ConfigValue(key="cleanup.policy", value="delete"))
-        command = CreateTopics(topics=(replace(topic, configs=configs),))
-        result = await submit_and_wait(self._controller, command, _TIMEOUT_MS)
+        result = await submit_and_wait(self._controller, CreateTopics(topics=(topic,)), _TIMEOUT_MS)
         if isinstance(result, CommandFailed):
             raise KafkaError(result.error_code, result.message)
         (created,) = result.topics

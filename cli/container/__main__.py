@@ -118,11 +118,14 @@ def run_node() -> int:
     )
     from cli.container.waiting import report_waiting
     from cli.container.zookeeper import wait_for_voters
+    from cluster.config.keys import LISTED_TOPICS
+    from cluster.config.listed_topics import render_listed_topics
     from cluster.config.quorum import VOTERS
     from cluster.config.values import ConfigError
     from node.runtime.broker_directories import has_several_disks
     from node.runtime.logs import set_up_logging
     from node.runtime.serving import serve_settings
+    from node.runtime.settings import CONTAINER_DEFAULTS
 
     unlogged: Sequence[str] = ()
     try:
@@ -147,7 +150,9 @@ def run_node() -> int:
             file.write(
                 f"{endpoint.host}\n{endpoint.port}\n{checked_id}\n{readiness_file if config.is_broker else ''}\n"
             )
-        values = {**settings.node.values, _READINESS_KEY: readiness_file}
+        values = {**CONTAINER_DEFAULTS, **settings.node.values, _READINESS_KEY: readiness_file}
+        if settings.topics:
+            values[LISTED_TOPICS] = render_listed_topics(settings.topics)
         if settings.zookeeper_servers:
             set_up_logging(f"node-{config.node_id}", config)
             values[VOTERS] = wait_for_voters(settings.zookeeper_servers, settings.single_node_cure, report_waiting)

@@ -17,12 +17,12 @@ from cluster.config import zookeeper
 from cluster.config.container import (
     ADDRESS_VARIABLES,
     CREATE_TOPICS,
-    TopicToCreate,
     container_settings,
     parse_topics_to_create,
 )
 from cluster.config.image_security import files_to_read, is_security_variable, security_demands
 from cluster.config.keys import BROKER_KEYS, CLUSTER_DEFAULTS, EPHEMERAL_LOG_DIR
+from cluster.config.listed_topics import TopicToCreate
 from cluster.config.node import NodeConfig, node_config
 from cluster.config.open_listeners import Demand
 from cluster.config.properties import BrokerProperties

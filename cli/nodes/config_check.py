@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from cluster.config.exposed_listeners import check_exposed_listeners
 from cluster.config.further_brokers import further_brokers
 from cluster.config.keys import BROKER_KEYS
 from cluster.config.node import NodeConfig, node_config
@@ -30,6 +31,7 @@ def check_settings(settings: Settings) -> tuple[list[str], list[str]]:
         further = [each for each, _ in further_brokers(config, settings.values)]
         check_distinct(config, further)
         check_new_controller(config)
+        check_exposed_listeners(config)
         problems = dict.fromkeys(problem for each in (config, *further) for problem in _certificate_problems(each))
         _check_store(config)
     except (ConfigError, OSError, ValueError) as error:

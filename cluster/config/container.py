@@ -16,6 +16,7 @@ from cluster.config.addresses import LOOPBACK_HOSTS, is_loopback
 from cluster.config.environment import read_environment
 from cluster.config.image_security import image_security, without_jaas_option
 from cluster.config.keys import BROKER_KEYS, TOPIC_KEYS
+from cluster.config.listed_topics import TopicToCreate
 from cluster.config.open_listeners import PROTOCOLS
 from cluster.config.quorum import BOOTSTRAP_SERVERS, VOTERS
 from cluster.config.values import ConfigError, did_you_mean
@@ -40,16 +41,6 @@ _CONTROLLER_PORT: Final = 9093
 _JAVA: Final = re.compile(r"(?:KAFKA_(?:.*_)?OPTS|KAFKA_JMX_.*|KAFKA_(?:TOOLS_)?LOG4J_.*|JMX_PORT|JAVA_.*OPT.*)")
 _WILDCARD_HOSTS: Final = ("0.0.0.0", "[::]")
 _POLICIES: Final = ("compact", "delete")
-
-
-@value_class(frozen=True, slots=True)
-class TopicToCreate:
-    """A topic listed in KAFKA_CREATE_TOPICS. -1 selects the broker default."""
-
-    name: str
-    partitions: int = -1
-    replicas: int = -1
-    configs: Mapping[str, str] = field(default_factory=dict)
 
 
 @value_class(frozen=True, slots=True)

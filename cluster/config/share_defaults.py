@@ -5,6 +5,7 @@ keeps failing, and delivers aborted records.
 """
 
 import re
+from collections.abc import Mapping
 from typing import Final
 
 from cluster.config.properties import BrokerProperties
@@ -13,6 +14,15 @@ from cluster.metadata.topic_names import NAME_CHARS_MAX
 
 DEAD_LETTER_TOPIC: Final = "errors.deadletterqueue.topic.name"
 DEAD_LETTER_PREFIX: Final = "errors.deadletterqueue.topic.name.prefix"
+DEAD_LETTER_OPT_IN: Final = "errors.deadletterqueue.group.enable"
+DEAD_LETTER_AUTO_CREATE: Final = "errors.deadletterqueue.auto.create.topics.enable"
+#: A compacted topic would refuse a dead letter without a key, and the brokers' retention would delete failed jobs.
+DEAD_LETTER_CONFIGS: Final = {
+    DEAD_LETTER_OPT_IN: "true",
+    "cleanup.policy": "delete",
+    "retention.ms": "-1",
+    "retention.bytes": "-1",
+}
 
 _KAFKA_DEFAULTS: Final = {
     "share.auto.offset.reset": "latest",
@@ -28,6 +38,19 @@ def group_default(properties: BrokerProperties, group_id: str, name: str) -> str
         return _KAFKA_DEFAULTS[name]
     if name == DEAD_LETTER_TOPIC:
         # Two groups may get the same topic, which is harmless because each dead letter names its group.
-        prefix = properties.string(DEAD_LETTER_PREFIX) or "dlq."
-        return (prefix + re.sub(r"[^a-zA-Z0-9._-]", "-", group_id))[:NAME_CHARS_MAX]
+        return (_default_prefix(properties) + re.sub(r"[^a-zA-Z0-9._-]", "-", group_id))[:NAME_CHARS_MAX]
     return GROUP_KEYS[name].default
+
+
+def with_dead_letter_configs(
+    properties: BrokerProperties, topic: str, configs: Mapping[str, str], *, is_named_by_a_group: bool = False
+) -> Mapping[str, str]:
+    """Return the configs of a new topic, completed if the brokers would create that topic for dead letters."""
+    # An empty prefix allows all names, so it identifies no topic.
+    is_allowed = topic.startswith(properties.string(DEAD_LETTER_PREFIX) or "")
+    is_meant = topic.startswith(_default_prefix(properties)) or (is_named_by_a_group and is_allowed)
+    return {**DEAD_LETTER_CONFIGS, **configs} if is_meant and properties.boolean(DEAD_LETTER_AUTO_CREATE) else configs
+
+
+def _default_prefix(properties: BrokerProperties) -> str:
+    return properties.string(DEAD_LETTER_PREFIX) or "dlq."

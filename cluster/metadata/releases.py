@@ -52,9 +52,11 @@ V0_10: Final = Release("0.10.0", level=16, rules=13)
 V0_11: Final = Release("0.11.0", level=17, rules=13)
 #: Only a new setting. The rules stay, so a cluster can go back.
 V0_14: Final = Release("0.14.0", level=18, rules=13)
+#: Only new settings. The rules stay, so a cluster can go back.
+V0_15: Final = Release("0.15.0", level=19, rules=13)
 
 #: In ascending order of both numbers.
-RELEASES: Final = (V0_1_FIRST, V0_1, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, V0_9, V0_10, V0_11, V0_14)
+RELEASES: Final = (V0_1_FIRST, V0_1, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, V0_9, V0_10, V0_11, V0_14, V0_15)
 CURRENT: Final = RELEASES[-1]
 #: The step of the previous release. Stored data of every release is readable, but no older node may run in the cluster.
 OLDEST_PEER: Final = V0_11

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Final
 
 from client import VERSION
+from cluster.config.exposed_listeners import check_exposed_listeners
 from cluster.config.further_brokers import PORT_STEP, further_brokers
 from cluster.config.node import NodeConfig, node_config
 from cluster.config.ports import describe_ports
@@ -108,6 +109,7 @@ def run_node(
         log.warning("%s", warning)
     check_distinct(config, [each for each, _ in further_brokers(config, values)])
     check_new_controller(config)
+    check_exposed_listeners(config)
     directories, known = find_brokers(config)
     config, values = with_directories(config, values, directories)
     further = {f"broker-{each.node_id}": (each, own) for each, own in further_brokers(config, values, directories)}

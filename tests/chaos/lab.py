@@ -325,6 +325,7 @@ def _properties(node: LocalNode) -> dict[str, str]:
         "process.roles": "controller,broker",
         "blumfeld.cluster.id": CLUSTER_ID,
         "listeners": f"PLAINTEXT://{here}:{CLIENT_PORT},CONTROLLER://{here}:{CONTROLLER_PORT}",
+        "blumfeld.allow.unauthenticated": "true",
         "blumfeld.node.port": str(NODE_PORT),
         "controller.quorum.voters": ",".join(f"{other}@{address(other)}:{CONTROLLER_PORT}" for other in NODES),
         "log.dir": str(node.directory / "data"),

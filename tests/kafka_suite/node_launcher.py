@@ -19,9 +19,16 @@ from node.runtime.serving import load_roles
 PR_SET_PDEATHSIG = 1
 #: The defaults of Kafka that differ from ours, by the role that reads them. A test's own value wins.
 KAFKAS_DEFAULTS = {
-    "controller": {"default.replication.factor": "1", "min.insync.replicas": "1"},
+    "controller": {
+        "default.replication.factor": "1",
+        "min.insync.replicas": "1",
+        "blumfeld.allow.unauthenticated": "true",
+    },
     "broker": {
         "authorizer.class.name": "",
+        "blumfeld.allow.unauthenticated": "true",
+        "log.retention.hours": "168",
+        "offsets.retention.minutes": "10080",
         "blumfeld.share.kafka.defaults.enable": "true",
         "errors.deadletterqueue.auto.create.topics.enable": "false",
     },

@@ -31,7 +31,8 @@ def test_an_example_is_valid(example, tmp_path):
         make_certificates(tmp_path / "ca.pem", {1: tmp_path / name}, "127.0.0.1")
     variables = dict(re.findall(r"^(KAFKA_\w+)=(.*)", example, re.MULTILINE))
     (file := tmp_path / "server.properties").write_text(example.replace("/etc/blumfeld", str(tmp_path)))
-    errors, lines = check_settings(read_settings(None if variables else file, (), variables))
+    image = {"BLUMFELD_IMAGE": "1"} if variables else {}
+    errors, lines = check_settings(read_settings(None if variables else file, (), variables | image))
     assert not errors
     assert not [line for line in lines if "is not a known key" in line]
 

@@ -62,7 +62,11 @@ class TopicCreator:
         if isinstance(result, CommandFailed):
             return dict.fromkeys(names, _metadata_error(result.error_code))
         codes = dict.fromkeys(names, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-        codes.update((topic.name, _metadata_error(topic.error_code)) for topic in result.topics)
+        for topic in result.topics:
+            # The further brokers of a listed topic may still be starting, so the client has to retry.
+            lacks_brokers = topic.error_code is ErrorCode.INVALID_REPLICATION_FACTOR
+            if not (lacks_brokers and self._defaults.is_listed(self._controller.image, topic.name)):
+                codes[topic.name] = _metadata_error(topic.error_code)
         return codes
 
 

@@ -48,13 +48,17 @@ class GroupConfig:
     size_max: int = 2**31 - 1
     #: The size limit for the metadata string of a committed offset.
     offset_metadata_bytes_max: int = 4096
-    offsets_retention_ms: int = 7 * 24 * 3600 * 1000
+    #: With -1, offsets do not expire, and the limits on empty groups apply instead.
+    offsets_retention_ms: int = -1
     offsets_retention_check_interval_ms: int = 600_000
     #: The size limit for the records of one event. It follows max.message.bytes of the offsets topic.
     batch_bytes_max: int = 1_000_000
     #: The maximum numbers of groups and of committed offsets in one partition of the log.
     groups_max: int = 20_000
     offsets_max: int = 500_000
+    #: The numbers of empty groups, and of their offsets, above which such a partition evicts the longest idle groups.
+    empty_groups_max: int = 2000
+    empty_group_offsets_max: int = 50_000
 
 
 @dataclass(slots=True)

@@ -3,9 +3,10 @@
 The group decides who may commit. Source: KIP-211 (expiration), KIP-447 (transactions), KIP-496 (deletion).
 """
 
+import heapq
 from collections import deque
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from broker.coordinator.effects import Caller, Effects, Now, Record, Reply, Waiter, size_bytes
 from broker.coordinator.groups.directory import GroupDirectory, is_replaceable
@@ -60,6 +61,15 @@ _FIRST_COMMIT_VERSION_BY_ID: Final = 10
 _FIRST_TXN_COMMIT_VERSION_BY_ID: Final = 6
 _UNKNOWN: Final = frozenset((ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID))
 _STRING_BYTES_MAX: Final = 2**15 - 1
+#: No group is evicted before Kafka's default retention would have expired its offsets.
+_EVICTION_IDLE_MS_MIN: Final = 7 * 24 * 3_600_000
+
+
+class _EmptyGroup(NamedTuple):
+    #: The wall time of its last commit, or at which its last member left.
+    idle_since_ms: int
+    group_id: str
+    offset_count: int
 
 
 class OffsetRequests:
@@ -73,6 +83,9 @@ class OffsetRequests:
         self._offsets = groups.offsets
         #: The ids of the groups that the running check for expired offsets has not reached.
         self._unchecked: deque[str] = deque()
+        #: A heap of the empty groups that the running check has found, and the number of their offsets.
+        self._empty: list[_EmptyGroup] = []
+        self._empty_offset_count = 0
 
     def replay(self, key: bytes, value: bytes | None, transaction: Producer | None = None) -> None:
         parsed = decode_versioned(OffsetCommitKey, key)
@@ -333,15 +346,16 @@ class OffsetRequests:
 
     @property
     def is_expiring(self) -> bool:
-        """Whether `expire` has groups left to check."""
-        return bool(self._unchecked)
+        """Whether `expire` has groups left to check or to evict."""
+        return bool(self._unchecked or self._empty)
 
     def expire(self, now: Now) -> Iterator[Effects]:
         """Do one step of deleting expired offsets, and empty groups that have no offsets left.
 
-        Groups with pending transactional offsets are kept.
+        Without a retention, the longest idle groups beyond the limits on empty groups are evicted instead. Groups with
+        pending transactional offsets are kept.
         """
-        if not self._unchecked:
+        if not self.is_expiring:
             self._unchecked.extend(self._groups.ids())
         in_transactions, budget = self._offsets.groups_in_transactions(), Budget()
         while self._unchecked:
@@ -349,8 +363,45 @@ class OffsetRequests:
             if group is not None:
                 count = sum(map(len, self._offsets.of_group(group.group_id).values()))
                 yield from self._expire_group(now, group, is_in_transaction=group.group_id in in_transactions)
+                if self._context.config.offsets_retention_ms < 0 and (empty := self._as_empty(group.group_id)):
+                    heapq.heappush(self._empty, empty)
+                    self._empty_offset_count += empty.offset_count
             if budget.spend(EVENT_WORK + count):
                 return
+        while self._must_evict(now):
+            empty = heapq.heappop(self._empty)
+            self._empty_offset_count -= empty.offset_count
+            # The group may have been used since the check found it.
+            if empty.group_id not in in_transactions and self._as_empty(empty.group_id) == empty:
+                yield from self._evict(empty.group_id)
+            if budget.spend(EVENT_WORK + empty.offset_count):
+                return
+        self._empty, self._empty_offset_count = [], 0
+
+    def _as_empty(self, group_id: str) -> _EmptyGroup | None:
+        """Return None unless the group has offsets and no members."""
+        group, topics = self._groups.get(group_id), self._offsets.of_group(group_id)
+        if group is None or not topics or not is_replaceable(group):
+            return None
+        commit_ms = max(each.commit_ms for partitions in topics.values() for each in partitions.values())
+        # The topic does not matter in an empty group.
+        since_ms = group.retention_start_ms("", commit_ms)
+        return None if since_ms is None else _EmptyGroup(since_ms, group_id, sum(map(len, topics.values())))
+
+    def _must_evict(self, now: Now) -> bool:
+        config = self._context.config
+        is_over = (
+            len(self._empty) > config.empty_groups_max or self._empty_offset_count > config.empty_group_offsets_max
+        )
+        return is_over and now.wall_ms - self._empty[0].idle_since_ms >= _EVICTION_IDLE_MS_MIN
+
+    def _evict(self, group_id: str) -> Iterator[Effects]:
+        group = self._groups.get(group_id)
+        assert group is not None, "a group with offsets exists"
+        yield from self.delete_for_group(group_id)
+        self._groups.remove(group_id)
+        line = f"group {group_id!r} is deleted with its offsets: it was idle for longest of too many empty groups"
+        yield Effects(records=group.tombstones(), log_lines=[line])
 
     def _expire_group(self, now: Now, group: Group, *, is_in_transaction: bool) -> Iterator[Effects]:
         expired = [
@@ -371,7 +422,7 @@ class OffsetRequests:
             return False
         if committed.expire_ms != NONE:
             return now.wall_ms >= committed.expire_ms
-        return now.wall_ms - since >= self._context.config.offsets_retention_ms
+        return 0 <= self._context.config.offsets_retention_ms <= now.wall_ms - since
 
     def _remove_offsets(self, refs: Sequence[OffsetRef]) -> Iterator[Effects]:
         for start in range(0, len(refs), _TOMBSTONES_MAX):

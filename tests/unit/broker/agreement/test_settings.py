@@ -49,8 +49,8 @@ def test_the_same_retention_in_another_unit_is_no_difference():
 def test_a_difference_names_the_files_and_the_dynamic_configs():
     image = replace(IMAGE, configs={(ResourceType.BROKER, "3"): {"log.retention.ms": "5"}})
     assert list(settings_of({}, {}, {}).differences(image)) == [
-        "log.retention.ms is '604800000' in the files of brokers 1, 2, and '5' in the dynamic config of broker 3 "
-        "(a file may have it as log.retention.minutes or log.retention.hours). The brokers use '604800000'"
+        "log.retention.ms is '-1' in the files of brokers 1, 2, and '5' in the dynamic config of broker 3 "
+        "(a file may have it as log.retention.minutes or log.retention.hours). The brokers use '-1'"
     ]
 
 
@@ -58,4 +58,4 @@ def test_an_unregistered_broker_and_a_value_of_a_later_release_do_not_count():
     settings = settings_of({}, {"log.retention.ms": "-1"})
     settings.on_file(3, {"log.retention.ms": "for ever", "new.key": "1"})
     assert settings.values(IMAGE)["log.retention.ms"] == "-1"
-    assert settings.values(replace(IMAGE, brokers=dict.fromkeys((1, 3))))["log.retention.ms"] == "604800000"
+    assert settings.values(replace(IMAGE, brokers=dict.fromkeys((1, 3))))["log.retention.ms"] == "-1"

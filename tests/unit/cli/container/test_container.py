@@ -10,7 +10,8 @@ import pytest
 from cli.container.__main__ import HEALTH_FILE
 from cli.container.health_target import health_target
 from cli.container.settings import plaintext_listener, read_container
-from cluster.config.container import DEFAULT_SETTINGS, TopicToCreate
+from cluster.config.container import DEFAULT_SETTINGS
+from cluster.config.listed_topics import TopicToCreate
 from cluster.config.node import node_config
 from cluster.config.properties import BrokerProperties, render_properties
 from cluster.config.values import ConfigError

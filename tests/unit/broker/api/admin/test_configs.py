@@ -148,7 +148,7 @@ def test_the_highest_layer_takes_precedence(
 def test_a_time_in_hours_is_reported_in_ms_with_the_original_key_as_synonym(tmp_path: Path) -> None:
     result = entry(broker_with(tmp_path, settings={"log.retention.hours": "2"}), TOPIC, "t", "retention.ms")
     assert (result.value, result.config_source) == ("7200000", 4)
-    assert synonyms(result) == [("log.retention.hours", "2", 4), ("log.retention.hours", "168", 5)]
+    assert synonyms(result) == [("log.retention.hours", "2", 4), ("log.retention.hours", "-1", 5)]
 
 
 def test_a_broker_key_does_not_inherit_from_its_synonyms(tmp_path: Path) -> None:

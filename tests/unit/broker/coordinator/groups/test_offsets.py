@@ -426,3 +426,42 @@ def test_a_replay_of_the_records_is_the_live_state_after_every_event(steps: list
                 case ("topic goes", str(topic)):
                     rig.carry_out(*rig.shard.on_image(rig.now, [topic]))
         assert facts(rig.replayed()) == facts(rig.shard)
+
+
+def evicting_rig(**limits: int) -> OffsetsRig:
+    """The groups g0 to g3 commit on successive days, two offsets each."""
+    rig = OffsetsRig(config=GroupConfig(offsets_retention_check_interval_ms=DAY_MS, **limits))
+    for number in range(4):
+        for partition in (0, 1):
+            rig.commit(f"g{number}", 5, partition=partition)
+        rig.pass_time(DAY_MS)
+    return rig
+
+
+def groups_with_offsets(rig: OffsetsRig) -> list[int]:
+    return [number for number in range(4) if rig.fetch(f"g{number}", 0, 1) == [(5, ""), (5, "")]]
+
+
+def test_offsets_do_not_expire_by_default() -> None:
+    rig = evicting_rig()
+    rig.pass_time(400 * DAY_MS)
+    assert groups_with_offsets(rig) == [0, 1, 2, 3]
+
+
+@pytest.mark.parametrize("limit", [{"empty_groups_max": 2}, {"empty_group_offsets_max": 4}])
+def test_of_too_many_empty_groups_the_longest_idle_go_but_not_before_a_week(limit: dict[str, int]) -> None:
+    rig = evicting_rig(**limit)
+    rig.commit("g0", 5)
+    rig.pass_time(3 * DAY_MS)
+    assert groups_with_offsets(rig) == [0, 1, 2, 3]
+    rig.pass_time(DAY_MS)
+    assert groups_with_offsets(rig) == [0, 2, 3]
+    rig.pass_time(400 * DAY_MS)
+    assert (groups_with_offsets(rig), rig.shard.group_count) == ([0, 3], 2)
+    assert facts(rig.replayed()) == facts(rig.shard)
+
+
+def test_a_retention_that_is_set_replaces_the_limit_on_empty_groups() -> None:
+    rig = evicting_rig(empty_groups_max=1, offsets_retention_ms=30 * DAY_MS)
+    rig.pass_time(25 * DAY_MS)
+    assert groups_with_offsets(rig) == [0, 1, 2, 3]
