@@ -30,6 +30,7 @@ from broker.coordinator.transactions.coordinator import transaction_coordinator
 from broker.coordinator.transactions.markers import MarkerSender
 from broker.coordinator.transactions.shard import TransactionConfig, TransactionContext
 from broker.coordinator.transactions.txn_verifier import CoordinatorTxnVerifier
+from broker.maintenance.notices import Notice
 from broker.metadata.commands import Controller
 from broker.metadata.producer_ids import ProducerIds
 from broker.replication.topic_configs import TopicConfigs
@@ -137,7 +138,9 @@ class BrokerCoordinators:
                 unsent_bytes=unsent_bytes,
                 access=access,
                 expiry_wall_ms=expiry_wall_ms,
+                log_config=topic_configs.log_config,
             )
+            spawner.spawn(share_groups.find_expired_jobs(), "expired-jobs")
             spawner.spawn(share_groups.remind_leaders(), "dead-letter-reminders")
             return share_groups
 
@@ -186,8 +189,8 @@ class BrokerCoordinators:
     def load_failures(self) -> list[str]:
         return self._groups.load_failures() + self._transactions.load_failures() + self._share_groups.load_failures()
 
-    def dead_letter_problems(self) -> list[tuple[str, str]]:
-        return self._share_groups.dead_letter_problems()
+    def share_notices(self) -> list[Notice]:
+        return self._share_groups.notices()
 
     def find_leaderships(self) -> None:
         """Load the shards of replicas that were opened after their image was applied."""

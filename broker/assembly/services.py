@@ -13,6 +13,7 @@ from broker.maintenance.login_notices import LoginNotices
 from broker.maintenance.notices import Notice, descriptor_shortage, find_notices
 from broker.maintenance.repair.loop import LogRepair
 from broker.maintenance.setup_notices import SetupNotices
+from broker.metrics.disk_usage import USED_PERCENT_MAX, filling_disk, largest_unlimited_topics, used_percent
 from broker.metrics.offset_reports import OffsetReports
 from broker.network.listener import Connections
 from broker.replication.isolation import Isolation
@@ -115,8 +116,21 @@ class ServiceParts:
             for failure in self._coordinators.load_failures()
         ]
         shortages = map(descriptor_shortage, parts.polling.brokers_out_of_descriptors())
-        waiting = [Notice(*each, is_problem=True) for each in self._coordinators.dead_letter_problems()]
-        return [*unloaded, *waiting, *shortages, *self._logins.for_status(), *found]
+        of_queues, of_disk = self._coordinators.share_notices(), self._disk_notices(process)
+        return [*unloaded, *of_queues, *shortages, *of_disk, *self._logins.for_status(), *found]
+
+    def _disk_notices(self, process: BrokerProcess) -> list[Notice]:
+        replicas, disk = self._replication.replicas, process.disk
+        if process.disk_watchdog.is_hung:
+            return []
+        try:
+            percent = used_percent(disk.used_bytes(), disk.free_bytes(), replicas.set_aside_bytes())
+        except OSError:
+            # The same response reports the failure of the disk.
+            return []
+        if percent < USED_PERCENT_MAX:
+            return []
+        return [filling_disk(process.config.node_id, percent, largest_unlimited_topics(replicas.partitions()))]
 
     def _warnings(self) -> list[str]:
         return self._replication.witnesses.warnings() + self._setup.for_log(self._replication.link.image)

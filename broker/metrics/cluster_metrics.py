@@ -38,6 +38,8 @@ class OffsetReport(NamedTuple):
     share_groups: Sequence[tuple[str, int]] = ()
     #: Group, topic and partition, and the numbers of waiting, held and given-up records.
     share_partitions: Sequence[tuple[str, str, int, int, int, int]] = ()
+    #: Group, topic and partition, and the number of unfinished records that retention has removed.
+    expired_jobs: Sequence[tuple[str, str, int, int]] = ()
 
 
 def cluster_metrics(image: MetadataImage, reports: Mapping[int, OffsetReport | None]) -> Iterator[Metric | None]:
@@ -136,6 +138,9 @@ def _share_group_metrics(reports: Sequence[OffsetReport]) -> Iterator[Metric | N
         rows = (row for report in reports for row in report.share_partitions)
         values = yield from _by_labels(map(itemgetter(0, 1, 2, column), rows))
         yield Metric(f"blumfeld_share_group_{name}", "gauge", help, labels, (yield from _largest_first(values)))
+    expired = yield from _by_labels(row for report in reports for row in report.expired_jobs)
+    help = "Unfinished records that retention has removed, since the start offset was set."
+    yield Metric("blumfeld_share_group_expired_records", "gauge", help, labels, (yield from _largest_first(expired)))
 
 
 def _by_labels(rows: Iterable[Sequence[Any]]) -> Steps[_Values]:

@@ -8,6 +8,7 @@ from typing import Final
 
 from broker.maintenance.repair.loop import LogRepair
 from broker.maintenance.repair.scrubber import Scrubber
+from broker.metrics.disk_usage import largest_unlimited_topics
 from broker.replication.manager import ReplicaManager
 from broker.replication.partition import Partition
 from broker.replication.traffic import TrafficByTopic
@@ -48,6 +49,13 @@ def replica_metrics(replicas: ReplicaManager) -> Iterator[Metric]:
     sizes = [(each.topic, each.partition, each.log.size_bytes) for each in partitions]
     yield Metric("kafka_log_log_size", "gauge", "Bytes in a replica's log.", _PARTITION_LABELS, sizes)
     yield gauge("blumfeld_log_size_bytes", "Bytes in all logs of this broker.", sum(size for _, _, size in sizes))
+    yield Metric(
+        "blumfeld_unlimited_topic_size_bytes",
+        "gauge",
+        "Bytes on this broker of its largest topics without a retention limit.",
+        ("topic",),
+        list(largest_unlimited_topics(partitions)),
+    )
     yield gauge(
         "blumfeld_set_aside_bytes",
         "Bytes in deleted segments, which give way to other data.",

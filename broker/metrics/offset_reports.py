@@ -76,15 +76,16 @@ class OffsetReports:
         commits: list[tuple[str, str, int, int]] = []
         share_groups: list[tuple[str, int]] = []
         share_partitions: list[tuple[str, str, int, int, int, int]] = []
+        expired: list[tuple[str, str, int, int]] = []
         try:
             async with asyncio.timeout(_GROUPS_TIMEOUT_S):
                 is_complete = await self._read_groups(groups, commits)
-                is_complete &= await self._read_share_groups(share_groups, share_partitions)
+                is_complete &= await self._read_share_groups(share_groups, share_partitions, expired)
         except TimeoutError:
             is_complete = False
         # Read after the commits, so that a lag is not understated.
         partitions = [(p.topic, p.partition, p.tiers.start_offset, p.high_watermark) for p in self._replicas.leaders()]
-        return OffsetReport(partitions, groups, commits, is_complete, share_groups, share_partitions)
+        return OffsetReport(partitions, groups, commits, is_complete, share_groups, share_partitions, expired)
 
     async def _read_groups(self, groups: list[tuple[str, int]], commits: list[tuple[str, str, int, int]]) -> bool:
         """Add this broker's groups and their commits to the lists. Return whether all of them were added."""
@@ -111,7 +112,10 @@ class OffsetReports:
         return is_complete
 
     async def _read_share_groups(
-        self, groups: list[tuple[str, int]], partitions: list[tuple[str, str, int, int, int, int]]
+        self,
+        groups: list[tuple[str, int]],
+        partitions: list[tuple[str, str, int, int, int, int]],
+        expired: list[tuple[str, str, int, int]],
     ) -> bool:
         """Like `_read_groups`, for share groups. A partition is left out while its numbers are unknown."""
         listing = await self._call(ListGroupsRequest(types_filter=["share"]), 5)
@@ -141,6 +145,12 @@ class OffsetReports:
                     each.counts.held,
                     each.counts.given_up,
                 )
+                for topic in offsets.topics
+                for each in topic.partitions
+                if each.counts is not None
+            ]
+            expired += [
+                (group_id, topic.topic_name, each.partition_index, each.counts.expired)
                 for topic in offsets.topics
                 for each in topic.partitions
                 if each.counts is not None

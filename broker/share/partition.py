@@ -19,6 +19,7 @@ from broker.replication.partition import Partition
 from broker.replication.roles import LeaderRole
 from broker.share.acknowledgements import Acknowledgement
 from broker.share.dead_letters import DeadLetterWriter
+from broker.share.expired_jobs import has_retention_limit
 from broker.share.log_scan import LogAccess, Scan, batches_with, scan_batches, split_ranges
 from broker.share.settings import DeliveryDefaults, DeliverySettings
 from broker.share.window import DeliveryWindow
@@ -122,8 +123,11 @@ class SharePartition:
         self.waiting: dict[str, WaitingFetch] = {}
         #: These identify the stored state that was loaded.
         self._state_epoch = self._create_timestamp = 0
-        #: The configs from which `window.settings` were computed.
+        #: The number of unfinished offsets that retention has removed.
+        self._expired_count = 0
+        #: The configs and the ACLs from which `window.settings` were computed.
         self._configs: object = None
+        self._acls: object = None
         #: The callbacks that wait for a version to be stored, in order.
         self._store_waiters: deque[tuple[int, Callable[[ErrorCode], None]]] = deque()
         self._is_storing = self._is_dead_lettering = self._is_waking = self._is_verifying = False
@@ -154,6 +158,7 @@ class SharePartition:
                 continue
             if not self.error:
                 self.window = window
+                self._skip_deleted(window)
                 self._after_change()
                 self._start_dead_lettering(window)
             return
@@ -164,6 +169,7 @@ class SharePartition:
         if stored.error_code:
             raise KafkaError(_error_for_members(ErrorCode(stored.error_code)))
         self._state_epoch, self._create_timestamp = stored.state_epoch, stored.create_timestamp
+        self._expired_count = stored.expired_count
         settings = self._services.defaults.for_group(self._services.images.image, self.group_id)
         end_offset = end_of_earlier_epoch(self.partition, self.leader_epoch, stored.written_epoch)
         if stored.start_offset > NO_START_OFFSET:
@@ -309,8 +315,8 @@ class SharePartition:
     def _current_window(self) -> DeliveryWindow | None:
         """Return the window, if it is loaded, with the group's current settings."""
         image = self._services.images.image
-        if self.window is not None and image.configs is not self._configs:
-            self._configs = image.configs
+        if self.window is not None and (image.configs is not self._configs or image.acls is not self._acls):
+            self._configs, self._acls = image.configs, image.acls
             self.window.settings = self._services.defaults.for_group(image, self.group_id)
         return self.window
 
@@ -327,8 +333,7 @@ class SharePartition:
         window, delivery = self._current_window(), Delivery()
         if window is None or self._is_verifying:
             return delivery
-        if window.start_offset < self.partition.tiers.start_offset:
-            window.skip(window.start_offset, self.partition.tiers.start_offset - 1)
+        self._skip_deleted(window)
         try:
             if all(self._acquire_next(window, budget, delivery) for _ in range(_READS_MAX)):
                 # There is more to read, though no event will announce it.
@@ -340,6 +345,26 @@ class SharePartition:
         finally:
             self._store_and_schedule(window)
         return delivery
+
+    def skip_deleted(self) -> None:
+        """Do now what the next fetch would do about records that have left the log."""
+        if self.window is not None:
+            self._skip_deleted(self.window)
+            self._after_change()
+
+    def _skip_deleted(self, window: DeliveryWindow) -> None:
+        """Skip the offsets below the start of the log, and count the unfinished ones that no client has deleted."""
+        log, start_offset = self.partition.log, self.partition.tiers.start_offset
+        if window.start_offset >= start_offset:
+            return
+        erased_offset = min(log.files.deleted_segments.erasures.offset_of(self.partition.key), start_offset)
+        if window.start_offset < erased_offset:
+            window.skip(window.start_offset, erased_offset - 1)
+        finished_count = window.start_offset + window.complete_count
+        if window.start_offset < start_offset:
+            window.skip(window.start_offset, start_offset - 1)
+        if has_retention_limit(log.config):
+            self._expired_count += window.start_offset + window.complete_count - finished_count
 
     def _acquire_next(self, window: DeliveryWindow, budget: FetchBudget, delivery: Delivery) -> bool:
         """Read the log once and add to `delivery`. Return whether another read may add more."""
@@ -470,6 +495,7 @@ class SharePartition:
             delivery_complete_count=min(window.complete_count, _INT32_MAX),
             state_batches=window.unstored_batches(self._services.clock.wall_ms() - self._services.clock.now_ms()),
             given_up_count=window.given_up_count,
+            expired_count=self._expired_count,
             create_timestamp=self._create_timestamp,
         )
 

@@ -2,10 +2,11 @@
 
 from typing import Final, NamedTuple
 
+from broker.coordinator.groups.defaults import GroupDefaults
 from broker.coordinator.groups.settings import bounded_setting, group_override
 from cluster.config.properties import BrokerProperties
 from cluster.config.resource_keys import GROUP_KEYS
-from cluster.config.share_defaults import DEAD_LETTER_TOPIC, group_default
+from cluster.config.share_defaults import DEAD_LETTER_COPY, DEAD_LETTER_TOPIC
 from cluster.metadata.image import MetadataImage
 
 _DOUBLINGS_MAX: Final = 31
@@ -24,7 +25,7 @@ class DeliverySettings(NamedTuple):
     #: Empty if the group drops the records that it gives up.
     dead_letter_topic: str = ""
     copies_dead_letters: bool = False
-    #: An exception can quote its record, which must not reach a topic with other ACLs unless the user has chosen that.
+    #: An exception can quote its record, so with ACLs it needs a copy, or a dead-letter topic that the user has chosen.
     hides_reasons: bool = False
     #: The delay after a record's first delivery has failed, or 0 for none. It doubles up to the maximum.
     retry_delay_ms: int = 0
@@ -41,6 +42,7 @@ class DeliveryDefaults:
 
     def __init__(self, properties: BrokerProperties) -> None:
         self._properties = properties
+        self._group_defaults = GroupDefaults(properties)
         self.lock_duration_ms = bounded_setting(properties, "share.record.lock.duration.ms")
         self._delivery_count_limit = bounded_setting(properties, "share.delivery.count.limit")
         self._record_locks_max = bounded_setting(properties, "share.partition.max.record.locks")
@@ -53,10 +55,10 @@ class DeliveryDefaults:
         def value(name: str) -> object:
             text = group_override(image, group_id, name)
             if text is None:
-                text = group_default(self._properties, group_id, name) or ""
+                text = self._group_defaults.text(image, group_id, name) or ""
             return GROUP_KEYS[name].parse(text)
 
-        copies = bool(value("errors.deadletterqueue.copy.record.enable"))
+        copies = bool(value(DEAD_LETTER_COPY))
         is_chosen = copies or group_override(image, group_id, DEAD_LETTER_TOPIC) is not None
         return DeliverySettings(
             lock_duration_ms=self.lock_duration_ms.of(image, group_id),

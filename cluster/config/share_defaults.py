@@ -14,6 +14,7 @@ from cluster.metadata.topic_names import NAME_CHARS_MAX
 
 DEAD_LETTER_TOPIC: Final = "errors.deadletterqueue.topic.name"
 DEAD_LETTER_PREFIX: Final = "errors.deadletterqueue.topic.name.prefix"
+DEAD_LETTER_COPY: Final = "errors.deadletterqueue.copy.record.enable"
 DEAD_LETTER_OPT_IN: Final = "errors.deadletterqueue.group.enable"
 DEAD_LETTER_AUTO_CREATE: Final = "errors.deadletterqueue.auto.create.topics.enable"
 #: A compacted topic would refuse a dead letter without a key, and the brokers' retention would delete failed jobs.
@@ -29,6 +30,7 @@ _KAFKA_DEFAULTS: Final = {
     "share.isolation.level": "read_uncommitted",
     "blumfeld.share.retry.delay.ms": "0",
     DEAD_LETTER_TOPIC: "",
+    DEAD_LETTER_COPY: "false",
 }
 
 

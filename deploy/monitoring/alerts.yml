@@ -120,12 +120,18 @@ groups:
       - alert: BlumfeldDiskAlmostFull
         # Set-aside segments give way to other data. A node without a broker has no such series.
         expr: >-
-          (blumfeld_disk_free_bytes{job="blumfeld"} + blumfeld_set_aside_bytes{job="blumfeld"} or blumfeld_disk_free_bytes{job="blumfeld"})
-          / blumfeld_disk_size_bytes{job="blumfeld"} < 0.1
+          (blumfeld_disk_used_bytes{job="blumfeld"} - blumfeld_set_aside_bytes{job="blumfeld"} or blumfeld_disk_used_bytes{job="blumfeld"})
+          / (blumfeld_disk_used_bytes{job="blumfeld"} + blumfeld_disk_free_bytes{job="blumfeld"}) >= 0.8
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} free. Add space or lower retention."
+          summary: >-
+            The disk of {{ $labels.instance }} is {{ $value | humanizePercentage }} full.
+            {{- with printf "topk(3, sum by (topic) (blumfeld_unlimited_topic_size_bytes{instance=%q}))" $labels.instance | query }}
+            Its largest topics without a retention limit are
+            {{- range $index, $topic := . }}{{ if $index }},{{ end }} {{ $topic.Labels.topic }} ({{ $topic.Value | humanize1024 }}B){{ end }}.
+            Add space, or set a limit: blumfeld topic alter {{ (first .).Labels.topic }} --set retention.ms=7d
+            {{- else }} Add space or lower retention.{{ end }}
 
       - alert: BlumfeldStoreUnusable
         expr: blumfeld_store_unusable{job="blumfeld"} > 0
@@ -174,6 +180,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Share group {{ $labels.group }} has given up records of {{ $labels.topic }}. See: blumfeld group describe"
+
+      - alert: BlumfeldShareGroupLosesJobs
+        expr: sum by (group, topic) (max by (group, topic, partition) (delta(blumfeld_share_group_expired_records{job="blumfeld-cluster"}[10m]))) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Retention has removed unfinished jobs of share group {{ $labels.group }} from {{ $labels.topic }}. See: blumfeld cluster status"
 
       # These two come from the health ports of Python workers, under any job name.
       # A new worker may write dead letters before its first scrape, which `increase` alone would miss.

@@ -135,6 +135,8 @@ def _gauges(disk: os.statvfs_result | None) -> Iterator[Metric]:
         size_bytes, free_bytes = disk.f_blocks * disk.f_frsize, disk.f_bavail * disk.f_frsize
         yield gauge("blumfeld_disk_size_bytes", "The size of the file system of log.dir.", size_bytes)
         yield gauge("blumfeld_disk_free_bytes", "The usable space in the file system of log.dir.", free_bytes)
+        used_bytes = (disk.f_blocks - disk.f_bfree) * disk.f_frsize
+        yield gauge("blumfeld_disk_used_bytes", "The used space in the file system of log.dir.", used_bytes)
 
 
 def _reasons_not_ready(reports: Mapping[str, Report | None]) -> list[str]:

@@ -5,6 +5,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final
 
 from broker.coordinator.effects import Waiter
+from broker.maintenance.notices import Notice
 from broker.requests.registry import Route, VersionRange
 from broker.requests.responses import HandlerResult, RequestContext
 from cluster.metadata.image import MetadataImage
@@ -69,5 +70,5 @@ class LazyShareGroups:
     def load_failures(self) -> list[str]:
         return self._share_groups.coordinator.load_failures() if self._has_state_topic else []
 
-    def dead_letter_problems(self) -> list[tuple[str, str]]:
-        return self._share_groups.dead_letter_problems() if self._has_state_topic else []
+    def notices(self) -> list[Notice]:
+        return self._share_groups.notices() if self._has_state_topic else []

@@ -191,6 +191,9 @@ def _described_partition(
         described.lag = max(min(incomplete, leader.high_watermark - leader.log_start_offset), 0)
         if include_counts:
             described.counts = ShareCounts(
-                held=leader.held_count, given_up=summary.given_up_count, delayed=summary.delayed_count
+                held=leader.held_count,
+                given_up=summary.given_up_count,
+                delayed=summary.delayed_count,
+                expired=summary.expired_count,
             )
     return described

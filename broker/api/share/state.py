@@ -122,8 +122,10 @@ class SharePartitionsApi:
         except KafkaError as error:
             return messages.LeaderResult(partition=key.partition, error_code=error.code)
         share = self._sessions.find(group_id, key)
-        if share is None and part.has_dead_letters:
+        if share is None and part.must_load:
             self._sessions.load(group_id, partition)
+        elif share is not None and part.must_load:
+            share.skip_deleted()
         return messages.LeaderResult(
             partition=key.partition,
             log_start_offset=partition.tiers.start_offset,

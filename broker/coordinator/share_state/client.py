@@ -112,10 +112,10 @@ class ShareStateClient:
         items = {key: StatePartition(partition=key.partition, written_epoch=it) for key, it in written_epochs.items()}
         return await self._call_leaders(group_id, items)
 
-    async def remind_of_dead_letters(
+    async def remind_leaders(
         self, group_id: str, keys: Collection[TopicIdPartition]
     ) -> dict[TopicIdPartition, LeaderResult]:
-        items = {key: StatePartition(partition=key.partition, has_dead_letters=True) for key in keys}
+        items = {key: StatePartition(partition=key.partition, must_load=True) for key in keys}
         return await self._call_leaders(group_id, items)
 
     async def _call_leaders(

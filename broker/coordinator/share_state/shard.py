@@ -71,10 +71,15 @@ class ShareStateShard:
         self._loaded_unstarted: set[SharePartitionKey] = set()
         #: The share partitions with dead letters that are not written yet.
         self.archiving: set[SharePartitionKey] = set()
+        #: How many unfinished offsets retention has removed, and the wall time at which it last did.
+        self.expired: dict[SharePartitionKey, tuple[int, int]] = {}
 
     @property
     def partition_count(self) -> int:
         return len(self._snapshots)
+
+    def start_offsets(self) -> list[tuple[SharePartitionKey, int]]:
+        return [(key, it.start_offset) for key, it in self._snapshots.items() if it.start_offset != NO_START_OFFSET]
 
     def __str__(self) -> str:
         return f"{len(self._snapshots)} share partitions"
@@ -145,6 +150,7 @@ class ShareStateShard:
             start_offset=snapshot.start_offset,
             state_batches=snapshot.state_batches,
             given_up_count=snapshot.given_up_count,
+            expired_count=snapshot.expired_count,
             create_timestamp=snapshot.create_timestamp,
             written_epoch=snapshot.written_epoch,
             subscribed_offset=snapshot.subscribed_offset if key in self._loaded_unstarted else -1,
@@ -167,6 +173,8 @@ class ShareStateShard:
             snapshot.start_offset = request.start_offset
             snapshot.delivery_complete_count = request.delivery_complete_count
         snapshot.given_up_count = max(old.given_up_count, request.given_up_count)
+        if request.expired_count > old.expired_count:
+            snapshot.expired_count, snapshot.expired_timestamp = request.expired_count, now.wall_ms
         snapshot.state_batches = merge_batches([*snapshot.state_batches, *request.state_batches], snapshot.start_offset)
         if len(snapshot.state_batches) > BATCHES_MAX:
             raise KafkaError(ErrorCode.INVALID_REQUEST, f"the state would have more than {BATCHES_MAX} batches")
@@ -193,6 +201,7 @@ class ShareStateShard:
             start_offset=snapshot.start_offset,
             delivery_complete_count=snapshot.delivery_complete_count,
             given_up_count=max(snapshot.given_up_count - archiving_count, 0),
+            expired_count=snapshot.expired_count,
             written_epoch=snapshot.written_epoch,
             delayed_count=sum(
                 batch.last_offset - batch.first_offset + 1
@@ -220,10 +229,13 @@ class ShareStateShard:
 
     def _set(self, key: SharePartitionKey, snapshot: ShareSnapshotValue | None) -> None:
         self.archiving.discard(key)
+        self.expired.pop(key, None)
         if snapshot is None:
             self._snapshots.pop(key, None)
             return
         self._snapshots[key] = snapshot
+        if snapshot.expired_count:
+            self.expired[key] = snapshot.expired_count, snapshot.expired_timestamp
         if DeliveryState.ARCHIVING in [batch.delivery_state for batch in snapshot.state_batches]:
             self.archiving.add(key)
 

@@ -118,6 +118,8 @@ class ShareCounts(Struct):
     given_up: int64 = field("0+")
     #: The records whose retry delay has not ended. It is tagged, because release 0.3.0 does not know it.
     delayed: int64 = field("0+", tag=0)
+    #: The unfinished offsets that retention has removed, since the start offset was last set.
+    expired: int64 = field("0+", tag=1)
 
 
 ALTER_SHARE_GROUP_OFFSETS = Api(91, "AlterShareGroupOffsets", versions="0", flexible="0+")

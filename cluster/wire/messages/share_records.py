@@ -92,3 +92,6 @@ class ShareSnapshotValue(Data, versions="0", flexible="0+"):
     #: See `ReadStateResult`.
     written_epoch: int32 = field("0+", tag=PRIVATE_TAG + 1, default=-1)
     subscribed_offset: int64 = field("0+", tag=PRIVATE_TAG + 2, default=-1)
+    expired_count: int64 = field("0+", tag=PRIVATE_TAG + 3)
+    #: The wall time at which `expired_count` last rose.
+    expired_timestamp: int64 = field("0+", tag=PRIVATE_TAG + 4)

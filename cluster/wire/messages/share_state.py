@@ -114,6 +114,8 @@ class ReadStateResult(Struct):
     written_epoch: int32 = field("0+", tag=PRIVATE_TAG + 2, default=-1)
     #: Blumfeld-specific: if the first start offset may have been lost, the high watermark when the group subscribed.
     subscribed_offset: int64 = field("0+", tag=PRIVATE_TAG + 3, default=-1)
+    #: Blumfeld-specific: the unfinished offsets that retention has removed.
+    expired_count: int64 = field("0+", tag=PRIVATE_TAG + 4)
 
 
 #: v1 delivery_complete_count (KIP-1226).
@@ -147,6 +149,8 @@ class WriteStatePartition(Struct):
     create_timestamp: int64 = field("0+", tag=PRIVATE_TAG + 1)
     #: Blumfeld-specific: this state replaces that of earlier leader epochs, which includes records that are lost.
     is_truncated: bool = field("0+", tag=PRIVATE_TAG + 2)
+    #: Blumfeld-specific: see `ReadStateResult`.
+    expired_count: int64 = field("0+", tag=PRIVATE_TAG + 3)
 
 
 DELETE_SHARE_GROUP_STATE = Api(86, "DeleteShareGroupState", versions="0", flexible="0+")
@@ -170,8 +174,8 @@ class StatePartition(Struct):
     partition: int32 = field("0+")
     #: Only in DescribeSharePartitions: see `ReadStateResult`.
     written_epoch: int32 = field("0+", tag=PRIVATE_TAG, default=-1)
-    #: Only in DescribeSharePartitions: the leader is to load the state, and write its outstanding dead letters.
-    has_dead_letters: bool = field("0+", tag=PRIVATE_TAG + 1)
+    #: Only in DescribeSharePartitions: the leader is to write outstanding dead letters, and skip deleted records.
+    must_load: bool = field("0+", tag=PRIVATE_TAG + 1)
 
 
 #: v1 delivery_complete_count (KIP-1226).
@@ -207,6 +211,7 @@ class SummaryResult(Struct):
     delayed_count: int64 = field("0+", tag=PRIVATE_TAG + 1)
     #: Blumfeld-specific: see `ReadStateResult`.
     written_epoch: int32 = field("0+", tag=PRIVATE_TAG + 2, default=-1)
+    expired_count: int64 = field("0+", tag=PRIVATE_TAG + 3)
 
 
 #: Blumfeld-specific, and served only between brokers: what the leaders know about a group's partitions.

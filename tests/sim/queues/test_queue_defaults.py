@@ -44,8 +44,8 @@ async def start_offset(lab, group):
     return (await lab.admin.list_share_group_offsets(group))[0].start_offset
 
 
-@pytest.mark.parametrize(("properties", "has_reason"), [({}, True), (SECURED, False)])
-def test_a_job_from_before_the_group_is_retried_for_seconds_and_then_becomes_a_reference(properties, has_reason):
+@pytest.mark.parametrize(("properties", "has_copy"), [({}, True), (SECURED, False)])
+def test_a_job_from_before_the_group_is_retried_for_seconds_and_then_becomes_a_dead_letter(properties, has_copy):
     async def story(lab):
         await fill(lab)
         times_ms = await fail_every_attempt(lab, "night shift")
@@ -55,7 +55,7 @@ def test_a_job_from_before_the_group_is_retried_for_seconds_and_then_becomes_a_r
             (letter,) = await reader.poll(30_000)
         headers = dict(letter.headers)
         assert (letter.value, headers["__dlq.errors.offset"]) == (None, b"0")
-        assert ("__dlq.errors.exception" in headers) == has_reason
+        assert ("__dlq.errors.exception" in headers) == has_copy
 
     StoryCluster(PROPERTIES | properties).run(story)
 
@@ -118,5 +118,47 @@ def test_a_waiting_job_is_discarded_with_the_state_of_its_group(change, give_up)
                 await lab.admin.delete_topics(["jobs"])
         await asyncio.sleep(5)
         assert (await check_health(lab.admin, 5000)).problems() == []
+
+    StoryCluster(PROPERTIES).run(story)
+
+
+async def leave_three_of_five_jobs(lab, retention_ms):
+    await lab.admin.create_topic(NewTopic(name="jobs", partitions=1, configs={"retention.ms": str(retention_ms)}))
+    async with lab.client(Producer) as producer:
+        for _ in range(5):
+            await (await producer.send("jobs", b"job"))
+    async with lab.client(ShareConsumer, group_id="g") as worker:
+        worker.subscribe("jobs")
+        accepted = set()
+        while len(accepted) < 2:
+            for job in await worker.poll(30_000):
+                if job.offset in (0, 3):
+                    job.accept()
+                    accepted.add(job.offset)
+                else:
+                    job.release()
+        await worker.commit()
+
+
+def test_jobs_that_retention_removes_from_a_group_without_workers_are_counted_until_a_seek():
+    async def story(lab):
+        await leave_three_of_five_jobs(lab, retention_ms=20_000)
+        assert (await check_health(lab.admin, 5000)).problems() == []
+        await asyncio.sleep(30)
+        (problem,) = (await check_health(lab.admin, 5000)).problems()
+        assert "retention has removed up to 3 unfinished jobs of share group 'g' from jobs" in problem
+        assert await start_offset(lab, "g") == 5
+        await lab.admin.alter_share_group_offsets("g", {TopicPartition("jobs", 0): 5})
+        assert (await check_health(lab.admin, 5000)).problems() == []
+
+    StoryCluster(PROPERTIES | {"log.retention.check.interval.ms": "1000"}).run(story)
+
+
+def test_jobs_that_a_client_deletes_are_no_problem():
+    async def story(lab):
+        await leave_three_of_five_jobs(lab, retention_ms=3_600_000)
+        await lab.admin.delete_records({TopicPartition("jobs", 0): 5})
+        await asyncio.sleep(5)
+        assert (await start_offset(lab, "g"), (await check_health(lab.admin, 5000)).problems()) == (5, [])
 
     StoryCluster(PROPERTIES).run(story)

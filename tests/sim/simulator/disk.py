@@ -702,6 +702,9 @@ class SimDisk:
     def has_capacity(self, size: int) -> bool:
         return size <= self.free_bytes()
 
+    def used_bytes(self) -> int:
+        return self.size_bytes() - self.free_bytes()
+
     def inodes(self) -> tuple[int, int]:
         return 0, 0
 

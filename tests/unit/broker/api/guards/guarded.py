@@ -15,6 +15,7 @@ from broker.api.share.lazy import LazyShareGroups
 from broker.api.share.setup import ShareGroups
 from broker.api.transactions.handler import TransactionsApi
 from broker.api.transactions.init_producer_id import ProducerIdsApi
+from broker.log.config import LogConfig
 from broker.metadata.producer_ids import ProducerIds
 from broker.quotas.client_quotas import ClientQuotas
 from broker.replication.topic_configs import TopicConfigs
@@ -89,6 +90,7 @@ class GuardedBroker(Rig):
         producer_ids = ProducerIds(broker_id=BROKER_ID, controller=self.controller, spawner=self.spawner)
         share_groups = ShareGroups(
             expiry_wall_ms=lambda wall_ms: wall_ms,
+            log_config=lambda image, topic: LogConfig(),
             broker_id=BROKER_ID,
             properties=properties,
             groups=self.groups,
