@@ -47,8 +47,8 @@ def apply(
 ) -> None:
     """Give a cluster the topics, services, queues and subjects of a YAML file.
 
-    Everything is validated before the first change. No topic, subject or user is deleted, and no password is changed.
-    A step that can lose records, move keys or remove a permission needs a confirmation.
+    Everything is validated before the first change. No topic, subject or user is deleted. A step that can lose
+    records, move keys, remove a permission or change a password needs a confirmation.
 
     \b
       blumfeld apply blumfeld.yaml --check

@@ -18,10 +18,11 @@ from client.schemas.registry import SchemaRegistryError
 from cluster.config.values import ConfigError
 from cluster.diagnostics.printable import one_line
 from cluster.errors import KafkaError
-from tools.declared.applier import Applier, passwords_for
+from tools.declared.applier import Applier
 from tools.declared.export import Export, read_export, schema_directory
 from tools.declared.file import read_declaration
 from tools.declared.model import SECTIONS, Declaration
+from tools.declared.passwords import passwords_for
 from tools.declared.plan import Plan
 from tools.declared.state import StateReader
 from tools.registry_target import RegistryTarget
@@ -64,7 +65,7 @@ def apply(
         names = dict.fromkeys(risk.name for _, risk in plan.unconfirmed(confirmed))
         options = " ".join(f"--confirm {shell_word(each)}" for each in names)
         raise CommandFailed(f"nothing was changed, because steps need a confirmation -> add {options}")
-    if is_check and (plan.steps or plan.refusals):
+    if is_check and plan.has_drift:
         sys.exit(EXIT_DRIFT)
 
 
@@ -125,7 +126,10 @@ def _show(plan: Plan) -> None:
     lines += [f"not in the file, and kept: {each}" for each in plan.omitted[:_OMITTED_SHOWN_MAX]]
     if (more := len(plan.omitted) - _OMITTED_SHOWN_MAX) > 0:
         lines.append(f"not in the file, and kept: {more} more, which --format json lists")
-    if not plan.steps and not plan.refusals:
+    lines += [f"not compared: {each}" for each in plan.unknown]
+    if not plan.has_drift and plan.unknown:
+        lines.append("the cluster does not differ from the file in what could be compared")
+    elif not plan.has_drift:
         lines.append("the cluster has everything that the file declares")
     echo("\n".join(map(one_line, lines)))
 

@@ -10,7 +10,6 @@ from client.admin.admin import Admin
 from client.config import CONSUMER_KEYS, PRODUCER_KEYS, Setting, client_config
 from client.network.client import Cluster
 from cluster.errors import KafkaError
-from cluster.security import jaas
 from tools.cluster_identity import check_local_cluster
 from tools.console.fault_control import FaultControl
 from tools.console.load import LoadRunner
@@ -22,6 +21,7 @@ from tools.reports.errors import describe_error
 from tools.reports.removals import RemovalAdmin
 from tools.reports.setting_meanings import MeaningsAdmin
 from tools.search.decoding import RecordDecoding
+from tools.security.logins import user_name_of
 from tools.test_support.topics import TopicAdmin
 
 T = TypeVar("T")
@@ -92,11 +92,7 @@ class Session:
     @property
     def user_name(self) -> str | None:
         """The name with which the console logs in, if it uses a password."""
-        security = self._cluster.config
-        if not security.sasl_username and security.sasl_jaas_config.strip():
-            with suppress(jaas.JaasError):
-                return jaas.parse(security.sasl_jaas_config).options.get("username")
-        return security.sasl_username or None
+        return user_name_of(self._cluster.config)
 
     def format_error(self, error: KafkaError) -> str:
         return describe_error(error, self.local_directory)

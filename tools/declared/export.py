@@ -17,11 +17,14 @@ import yaml
 from client.admin.admin import ResourceType
 from client.schemas.format import InvalidSchema, compared_versions
 from client.schemas.registry import SchemaRegistry, SchemaRegistryError, SchemaVersion, context_of
+from cluster.config.inherited_keys import ALWAYS_SET, DURABILITY, KEPT_EQUAL
+from cluster.config.keys import TOPIC_KEYS
 from cluster.config.values import ConfigError
 from cluster.security.acls import Acl
 from cluster.security.scram import ScramMechanism
 from tools.declared.file import check_subject_name, read_service
 from tools.declared.grant_lines import service_fields
+from tools.declared.risks import is_same
 from tools.declared.state import Configs, Security, StateReader
 from tools.declared.subjects import TypedSchema, conflicts_of, in_threads, mode_of, parse_stored
 from tools.declared.yaml_nodes import read_yaml
@@ -75,7 +78,7 @@ async def read_export(
         configs = await reader.read_configs(ResourceType.GROUP, groups or ())
         configured = [name for name, each in configs.items() if each.own]
         names = _declarable("queue", configured, partial(check_name, "queue"), export)
-        export.sections["queues"] = {name: _config_fields(configs[name]) for name in names}
+        export.sections["queues"] = {name: _config_fields(configs[name].own) for name in names}
     if registry is not None:
         with registry.reusing_connections():
             directory = schema_directory(path).name
@@ -90,8 +93,19 @@ async def _topics(reader: StateReader, export: Export) -> dict[str, Any]:
         if len(factors) > 1:
             export.left_out.append(f"the replicas of the topic {name}, whose partitions have different numbers of them")
         replicas = {"replicas": factors.pop()} if len(factors) == 1 else {}
-        topics[name] = {"partitions": len(found[name].partitions), **replicas, **_config_fields(configs)}
+        fields = _config_fields(dict(sorted({**_inherited(configs), **configs.own}.items())))
+        topics[name] = {"partitions": len(found[name].partitions), **replicas, **fields}
     return topics
+
+
+def _inherited(configs: Configs) -> dict[str, str]:
+    """Return the values that a copy must not leave to its own brokers."""
+    changed = (
+        key
+        for key in (*KEPT_EQUAL, *DURABILITY)
+        if key in configs.values and not is_same(key, configs.values[key], TOPIC_KEYS[key].default or "")
+    )
+    return {key: configs.values[key] for key in (*ALWAYS_SET, *changed) if key in configs.values}
 
 
 def _declarable(noun: str, names: Collection[str], check: Callable[[str], None], export: Export) -> list[str]:
@@ -105,8 +119,8 @@ def _declarable(noun: str, names: Collection[str], check: Callable[[str], None],
     return kept
 
 
-def _config_fields(configs: Configs) -> dict[str, Any]:
-    values = {key: int(text) if _NUMBER.fullmatch(text) else text for key, text in configs.own.items()}
+def _config_fields(configs: Mapping[str, str]) -> dict[str, Any]:
+    values = {key: int(text) if _NUMBER.fullmatch(text) else text for key, text in configs.items()}
     return {"configs": values} if values else {}
 
 

@@ -1,6 +1,7 @@
 """Reads a file and the schemas beside it as a `Declaration`. `static/blumfeld.schema.json` describes the same keys."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
+from functools import cache
 from graphlib import CycleError, TopologicalSorter
 from pathlib import Path
 from typing import Final
@@ -13,6 +14,7 @@ from cluster.errors import KafkaError
 from cluster.metadata.topic_names import SYSTEM_TOPICS, check_topic_name
 from cluster.security.acls import CLUSTER_NAME, WILDCARD, Acl, AclResourceType, PatternType
 from cluster.security.scram import ScramMechanism
+from tools.declared.grant_lines import looks_like_several
 from tools.declared.model import SECTIONS, Declaration, Password, Reference, SchemaFile, Service, Subject, Topic
 from tools.declared.state import STATE_KEYS
 from tools.declared.yaml_nodes import Value, read_yaml
@@ -33,8 +35,7 @@ _EXTENSION: Final = "x-"
 def read_declaration(path: Path) -> Declaration:
     """Raises ConfigError, which names the file and the line."""
     top = read_yaml(_read_text(path, FILE_BYTES_MAX), str(path))
-    extensions = [value.name for _, value in top.entries() if value.name.startswith(_EXTENSION)]
-    given = top.fields(*SECTIONS, *extensions)
+    given = top.fields(*SECTIONS, ignored_prefix=_EXTENSION)
     topics, services, queues, subjects = (given[each].entries() if each in given else [] for each in SECTIONS)
     return Declaration(
         topics={value.name: _topic(key, value) for key, value in topics},
@@ -79,7 +80,8 @@ def _configs(fields: Mapping[str, Value]) -> dict[str, str]:
     for key, value in entries:
         if value.name.startswith(STATE_KEYS):
             raise key.error(f"{value.name} holds the state of a tool, which sets it -> remove it from the file")
-    return {each.name: each.text() for _, each in entries}
+        value.refuse_split_text()
+    return {each.name: each.joined_text() for _, each in entries}
 
 
 def read_service(key: Value, value: Value, directory: Path) -> Service:
@@ -94,6 +96,8 @@ def read_service(key: Value, value: Value, directory: Path) -> Service:
         for item in fields[grant].items():
             with item.locating(RuleError):
                 acls.update(grant_entries(name, grant, item.text()))
+            if "," in item.text() and not (fields[grant].is_list and item.is_quoted):
+                raise item.error(f"{grant} has a name with a comma -> write several names as [a, b], or one as ['a,b']")
     for item in fields["acls"].items() if "acls" in fields else ():
         with item.locating(RuleError):
             acls.update(_entries(name, item))
@@ -114,10 +118,17 @@ def _entries(user: str, value: Value) -> list[Acl]:
         raise permission.error(f"{permission.name} has no operation -> name some, or all")
     if (resource_type := RESOURCE_KEYS[resource.name]) is AclResourceType.CLUSTER and not resource.flag():
         raise resource.error("cluster must be true")
+    is_prefix = fields["prefix"].flag() if "prefix" in fields else None
+    name = CLUSTER_NAME if resource_type is AclResourceType.CLUSTER else resource.text()
+    if is_prefix is not False and looks_like_several(resource_type, name):
+        raise resource.error(
+            f"in acls, {WILDCARD} and a comma are part of the name -> give each name its own entry, and write a prefix "
+            f"without {WILDCARD} and with prefix: true; for exactly this name, add prefix: false"
+        )
     is_allowed, hosts = permission.name == "allow", [fields["host"].text()] if "host" in fields else []
     rules = Rules(
-        resources={resource_type: [CLUSTER_NAME if resource_type is AclResourceType.CLUSTER else resource.text()]},
-        pattern=PatternType.PREFIXED if "prefix" in fields and fields["prefix"].flag() else None,
+        resources={resource_type: [name]},
+        pattern=PatternType.PREFIXED if is_prefix else None,
         allowed=[user] if is_allowed else [],
         denied=[] if is_allowed else [user],
         allowed_hosts=hosts if is_allowed else [],
@@ -130,7 +141,7 @@ def _entries(user: str, value: Value) -> list[Acl]:
 def _password(value: Value, directory: Path) -> Password:
     if not value.is_mapping:
         raise value.error("the file must hold no password -> write password: {variable: NAME}, or {file: PATH}")
-    fields = value.fields("variable", "file", "mechanisms")
+    fields = value.fields("variable", "file", "mechanisms", is_secret=True)
     given = _one_of(value, fields, ("variable", "file"))
     source = given.text() if given.name == "variable" else directory / given.text()
     if "mechanisms" not in fields:
@@ -159,11 +170,20 @@ def _subjects(entries: list[tuple[Value, Value]], directory: Path) -> dict[str, 
     fields = {value.name: value.fields("compatibility", "schemas") for _, value in entries}
     items = {name: each["schemas"].items() if "schemas" in each else [] for name, each in fields.items()}
     counts, subjects = {name: len(each) for name, each in items.items()}, {}
+
+    @cache
+    def read_schema(name: str) -> str:
+        # A registry takes an empty text for the latest version.
+        if not (text := _read_text(directory / name, TEXT_BYTES_MAX)).strip():
+            raise ConfigError(f"{name} is empty")
+        # Git may check a file out with either line end, which must not make another version.
+        return text.replace("\r\n", "\n")
+
     for key, value in entries:
         with key.locating(ConfigError):
             check_subject_name(value.name)
         level = fields[value.name].get("compatibility")
-        schemas = [_schema(each, directory, counts) for each in items[value.name]]
+        schemas = [_schema(each, read_schema, counts) for each in items[value.name]]
         if level is None and any(each.is_breaking for each in schemas):
             raise key.error(f"{value.name} has a breaking schema -> also give the subject its compatibility")
         subjects[value.name] = Subject(compatibility=None if level is None else level.choice(LEVELS), schemas=schemas)
@@ -178,22 +198,19 @@ def _subjects(entries: list[tuple[Value, Value]], directory: Path) -> dict[str, 
         raise items[circle[0]][0].error(f"the subjects import each other: {', '.join(circle)}") from None
 
 
-def _schema(value: Value, directory: Path, counts: Mapping[str, int]) -> SchemaFile:
+def _schema(value: Value, read_schema: Callable[[str], str], counts: Mapping[str, int]) -> SchemaFile:
     fields = value.fields("file", "type", "references", "breaking") if value.is_mapping else {"file": value}
     name = _one_of(value, fields, ("file",)).text()
     given_type = fields["type"].choice(_SCHEMA_TYPES).upper() if "type" in fields else None
     if (schema_type := given_type or TYPE_BY_SUFFIX.get(Path(name).suffix.lower())) is None:
         raise value.error(f"the format of {name} is unknown -> write {{file: {name}, type: avro}}, protobuf or json")
     with value.locating(ConfigError):
-        # A registry takes an empty text for the latest version.
-        if not (text := _read_text(directory / name, TEXT_BYTES_MAX)).strip():
-            raise ConfigError(f"{name} is empty")
+        text = read_schema(name)
     references = fields["references"].entries() if "references" in fields else []
     return SchemaFile(
         name=name,
         schema_type=schema_type,
-        # Git may check a file out with either line end, which must not make another version.
-        text=text.replace("\r\n", "\n"),
+        text=text,
         references={each.name: _reference(each, counts) for _, each in references},
         is_breaking="breaking" in fields and fields["breaking"].flag(),
     )

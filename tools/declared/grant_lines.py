@@ -24,7 +24,10 @@ def service_fields(user: str, acls: Collection[Acl]) -> dict[str, list[Any]]:
     for acl in sorted(present - granted):
         permission = "allow" if acl.permission is Permission.ALLOW else "deny"
         entry = {permission: [], **_resource_fields(acl.resource_type, acl.resource_name)}
-        entry |= {"prefix": True} if acl.pattern_type is PatternType.PREFIXED else {}
+        if acl.pattern_type is PatternType.PREFIXED:
+            entry["prefix"] = True
+        elif looks_like_several(acl.resource_type, acl.resource_name):
+            entry["prefix"] = False
         entry |= {} if acl.host == WILDCARD else {"host": acl.host}
         key = (permission, acl.resource_type, acl.resource_name, acl.pattern_type, acl.host)
         others.setdefault(key, entry)[permission].append(operation_name(acl.operation))
@@ -42,7 +45,15 @@ def lines_that_allow(access: Access) -> list[str]:
     if grants and not access.resource_name.endswith(WILDCARD):
         return [f"{each}: [{json.dumps(access.resource_name, ensure_ascii=False)}]" for each in grants]
     [(key, name)] = _resource_fields(access.resource_type, access.resource_name).items()
-    return [f"acls: [{{allow: {operation_name(access.operation)}, {key}: {json.dumps(name, ensure_ascii=False)}}}]"]
+    resource = f"{key}: {json.dumps(name, ensure_ascii=False)}"
+    if looks_like_several(access.resource_type, access.resource_name):
+        resource += ", prefix: false"
+    return [f"acls: [{{allow: {operation_name(access.operation)}, {resource}}}]"]
+
+
+def looks_like_several(resource_type: AclResourceType, name: str) -> bool:
+    """Return whether a name could be meant as a pattern or a list. The name of a certificate's user has commas."""
+    return name != WILDCARD and (WILDCARD in name or ("," in name and resource_type is not AclResourceType.USER))
 
 
 def _pattern(acl: Acl) -> str:

@@ -53,6 +53,12 @@ class RegisterSchema(NamedTuple):
     schema: Reference
 
 
+class KeepVersion(NamedTuple):
+    """Changes nothing: a version that is newer than the declared schemas stays the latest."""
+
+    subject: str
+
+
 Action = (
     CreateTopic
     | AddPartitions
@@ -63,6 +69,7 @@ Action = (
     | RemoveAcls
     | SetCompatibility
     | RegisterSchema
+    | KeepVersion
 )
 
 
@@ -79,6 +86,8 @@ class Step(NamedTuple):
     text: str
     action: Action
     risk: Risk | None = None
+    #: False if the step only makes an inherited value the resource's own.
+    is_drift: bool = True
 
     def __str__(self) -> str:
         return f"{self.kind} {self.name}: {self.text}"
@@ -91,9 +100,18 @@ class Plan:
     refusals: list[str] = field(default_factory=list)
     #: What the cluster has and the file omits. It stays as it is.
     omitted: list[str] = field(default_factory=list)
+    #: What could not be compared, each with its cause.
+    unknown: list[str] = field(default_factory=list)
 
-    def __add__(self, other: "Plan") -> "Plan":
-        return Plan(self.steps + other.steps, self.refusals + other.refusals, self.omitted + other.omitted)
+    @property
+    def has_drift(self) -> bool:
+        return bool(self.refusals) or any(each.is_drift for each in self.steps)
+
+    def extend(self, other: "Plan") -> None:
+        self.steps += other.steps
+        self.refusals += other.refusals
+        self.omitted += other.omitted
+        self.unknown += other.unknown
 
     def unconfirmed(self, confirmed: Collection[str]) -> Iterator[tuple[Step, Risk]]:
         return ((each, each.risk) for each in self.steps if each.risk and each.risk.name not in confirmed)
@@ -109,4 +127,4 @@ class Plan:
             }
             for step in self.steps
         ]
-        return {"steps": steps, "refusals": self.refusals, "not_in_file": self.omitted}
+        return {"steps": steps, "refusals": self.refusals, "not_in_file": self.omitted, "not_compared": self.unknown}

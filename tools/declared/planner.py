@@ -6,14 +6,17 @@ A plan depends only on the two, so after an interruption the next plan has exact
 import shlex
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from typing import NamedTuple
+from dataclasses import replace
+from typing import Final, NamedTuple
 
 from client.admin.admin import ConfigResource, ResourceType
 from client.network.metadata import TopicMetadata
 from client.wording import count
+from cluster.config.share_defaults import DEAD_LETTER_TOPIC
 from cluster.metadata.topic_names import metric_name
 from cluster.security.acls import WILDCARD, Acl, PatternType, Permission
 from cluster.security.principals import user
+from tools.changes.dead_letter_topics import NEEDED_CONFIGS, OPT_IN
 from tools.declared.model import Declaration, Service, Topic
 from tools.declared.plan import (
     AddAcls,
@@ -31,12 +34,52 @@ from tools.declared.risks import consequence_of, is_same
 from tools.declared.state import ClusterState, Configs, Security
 from tools.security.acl_rules import operation_name
 
+_USUAL_PREFIX: Final = "dlq."
+
 
 class _Guarded(NamedTuple):
-    """The resources with an ACL, in a cluster where all users may use the others."""
+    """The resources with an ACL, in a cluster where all users may use the others, or that hides this."""
 
     before: set[str]
     after: set[str]
+
+
+def with_dead_letter_configs(declared: Declaration, state: ClusterState) -> Declaration:
+    """Give the declared dead-letter topics the configs that a broker gives those that it creates.
+
+    A queue that the file omits has a default topic too, so every name with the brokers' prefix counts.
+    """
+    names = {state.dead_letter_topic(*each) for each in declared.queues.items()}
+    if state.has_default_dead_letters:
+        names.update(name for name in declared.topics if name.startswith(state.dead_letters.prefix or _USUAL_PREFIX))
+    topics = dict(declared.topics)
+    for name in names & topics.keys():
+        # An existing topic keeps its cleanup policy unless the file names another.
+        needed = {OPT_IN: NEEDED_CONFIGS[OPT_IN]} if name in state.topics else NEEDED_CONFIGS
+        topics[name] = replace(topics[name], configs={**needed, **topics[name].configs})
+    return replace(declared, topics=topics)
+
+
+def check_dead_letters(plan: Plan, declared: Declaration, state: ClusterState) -> None:
+    """Refuse a queue that would stop at its first dead letter. Where that is unknown, a new name is a risk."""
+    unknown = set()
+    for queue, configs in declared.queues.items():
+        if not (name := state.dead_letter_topic(queue, configs)):
+            continue
+        planned = declared.topics[name].configs if name in declared.topics else None
+        if obstacle := state.dead_letters.obstacle(name, planned):
+            plan.refusals.append(f"queue {queue} cannot write its dead letters to {name}: {obstacle}")
+        elif not state.dead_letters.is_known(name):
+            unknown.add(queue)
+            plan.unknown.append(
+                f"whether {name} takes the dead letters of {queue} -> allow DescribeConfigs on it and on the cluster"
+            )
+    for number, step in enumerate(plan.steps):
+        is_naming = isinstance(step.action, SetConfig) and step.action.key == DEAD_LETTER_TOPIC and step.is_drift
+        if is_naming and step.kind == "queue" and step.name in unknown:
+            confirmation = f"{step.name}/{DEAD_LETTER_TOPIC}={declared.queues[step.name][DEAD_LETTER_TOPIC]}"
+            risk = Risk(confirmation, "the queue stops at its first dead letter if the topic does not take it")
+            plan.steps[number] = step._replace(risk=risk)
 
 
 def plan_cluster(declared: Declaration, state: ClusterState) -> Plan:
@@ -104,7 +147,8 @@ def _plan_configs(
         text = f"{key} {shlex.quote(old or '')}{'' if key in found.own else ' (inherited)'} -> {shlex.quote(value)}"
         consequence = consequence_of(key, old, value) if is_in_use else None
         risk = Risk(f"{name}/{key}={value}", consequence) if consequence else None
-        plan.steps.append(Step(kind, name, text, SetConfig(resource, key, value), risk))
+        is_drift = old is None or not is_same(key, old, value)
+        plan.steps.append(Step(kind, name, text, SetConfig(resource, key, value), risk, is_drift))
 
 
 def _plan_services(plan: Plan, services: Mapping[str, Service], found: Security) -> None:

@@ -1,11 +1,14 @@
 """Reads what a cluster has of the things that a file can declare. It uses only APIs that Apache Kafka has too."""
 
 from collections.abc import Awaitable, Collection, Mapping, Sequence
-from dataclasses import dataclass, field
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
 from typing import Final, TypeVar
 
 from client.admin.admin import ConfigEntry, ConfigResource, ConfigSource, ResourceType
+from client.errors import ClientError
 from client.network.metadata import TopicMetadata
+from cluster.config.share_defaults import DEAD_LETTER_TOPIC
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.mirroring import MIRROR_KEY_PREFIX
 from cluster.metadata.remote_log import COPIES_MARK, UNFINISHED_RESTORE
@@ -14,9 +17,12 @@ from cluster.security.acls import Acl, AclOperation
 from cluster.security.principals import user
 from cluster.security.scram import ScramMechanism
 from cluster.wire.messages.cluster_admin import DescribeClusterRequest
+from tools.changes.dead_letter_topics import DeadLetterTopics, read_dead_letter_topics
+from tools.changes.settings import is_blumfeld
 from tools.configured_groups import configured_groups
 from tools.declared.model import Declaration
 from tools.reports.removals import RemovalAdmin
+from tools.reports.topics import OPTIONAL_TIMEOUT_MS
 from tools.security.users import list_users
 
 T = TypeVar("T")
@@ -44,7 +50,7 @@ class Configs:
 class Security:
     #: None if the cluster has no authorizer.
     acls: Collection[Acl] | None = ()
-    #: Whether the cluster has told that all users may use a resource without ACLs. It is asked only if ACLs change.
+    #: Whether all users may use a resource without ACLs, or the brokers hide that. They are asked only if ACLs change.
     is_open_without_entries: bool = False
     mechanisms: Mapping[str, Collection[ScramMechanism]] = field(default_factory=dict)
     #: The limits that apply to one user, whatever the client id.
@@ -64,6 +70,14 @@ class ClusterState:
     queue_configs: Mapping[str, Configs] = field(default_factory=dict)
     #: The groups that have members or offsets, or may have some that the user cannot see.
     groups: Collection[str] = ()
+    #: The dead-letter topics of the declared queues.
+    dead_letters: DeadLetterTopics = field(default_factory=DeadLetterTopics)
+    #: Whether a queue has a dead-letter topic by default, as on Blumfeld.
+    has_default_dead_letters: bool = False
+
+    def dead_letter_topic(self, queue: str, declared: Mapping[str, str]) -> str:
+        """Return the topic that a queue has once it has the `declared` configs, or nothing."""
+        return {**self.queue_configs[queue].values, **declared}.get(DEAD_LETTER_TOPIC, "").strip()
 
 
 class StateReader(RemovalAdmin):
@@ -72,14 +86,28 @@ class StateReader(RemovalAdmin):
     async def read_state(self, declared: Declaration, *, only_declared_keys: bool = False) -> ClusterState:
         """A topic has dozens of configs. With `only_declared_keys`, the state does not show which the file omits."""
         topics = await self.read_topics() if declared.topics else {}
+        await self._refuse_hidden(declared.topics.keys() - topics.keys())
         keys = {key for each in declared.topics.values() for key in each.configs} if only_declared_keys else None
-        return ClusterState(
+        state = ClusterState(
             topics=topics,
             topic_configs=await self.read_configs(ResourceType.TOPIC, declared.topics.keys() & topics.keys(), keys),
             security=await self.read_security(declared) if declared.services else Security(),
             queue_configs=await self.read_configs(ResourceType.GROUP, declared.queues),
             groups=await self._groups_in_use(declared.queues) if declared.queues else (),
         )
+        if only_declared_keys or not (declared.topics or declared.queues):
+            return state
+        names = {state.dead_letter_topic(*each) for each in declared.queues.items()} - {""}
+        found = await read_dead_letter_topics(self, names)
+        return replace(state, dead_letters=found, has_default_dead_letters=await is_blumfeld(self))
+
+    async def _refuse_hidden(self, unlisted: Collection[str]) -> None:
+        """A list omits the topics that the user may not describe, which would then look missing."""
+        described = await self.describe_topics(sorted(unlisted)) if unlisted else {}
+        for name, found in described.items():
+            if isinstance(found, KafkaError) and found.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED:
+                problem, advice = "this user cannot see whether the topic exists", "allow Describe on the topic"
+                raise ClientError(found.code, problem, subject=name, advice=advice)
 
     async def _groups_in_use(self, queues: Collection[str]) -> Collection[str]:
         """Without Describe on the cluster, the list omits groups whose configs the user may still change."""
@@ -90,7 +118,16 @@ class StateReader(RemovalAdmin):
         return {each.group_id for each in await self.list_groups()}
 
     async def read_topics(self) -> dict[str, TopicMetadata]:
-        return {each.name: each for each in await self.list_topics() if each.name not in SYSTEM_TOPICS}
+        """A partition that is being moved has the replicas at which it will end, if the user may see that."""
+        topics = {each.name: each for each in await self.list_topics() if each.name not in SYSTEM_TOPICS}
+        partitions = {name: dict(each.partitions) for name, each in topics.items()}
+        with suppress(KafkaError):
+            moves = await self.list_partition_reassignments(timeout_ms=OPTIONAL_TIMEOUT_MS)
+            for (name, number), move in moves.items():
+                if found := partitions.get(name, {}).get(number):
+                    staying = tuple(each for each in move.replicas if each not in move.removing)
+                    partitions[name][number] = replace(found, replicas=staying)
+        return {name: replace(each, partitions=partitions[name]) for name, each in topics.items()}
 
     async def read_configs(
         self, kind: ResourceType, names: Collection[str], keys: Collection[str] | None = None
@@ -123,10 +160,13 @@ class StateReader(RemovalAdmin):
         )
 
     async def _is_open_without_entries(self) -> bool:
-        """The user may lack the permission to read the setting, and a cluster may hide its value."""
-        broker = ConfigResource(ResourceType.BROKER, str((await self.describe_cluster()).brokers[0].node_id))
-        entries = (await self.describe_configs([broker], names=[_OPEN_WITHOUT_ENTRIES]))[broker]
-        return not isinstance(entries, KafkaError) and any((each.value or "").lower() == "true" for each in entries)
+        """The user may lack the permission to read the setting, and Apache Kafka never shows its value."""
+        cluster = await self.describe_cluster()
+        brokers = [ConfigResource(ResourceType.BROKER, str(each.node_id)) for each in cluster.brokers]
+        return any(
+            isinstance(entries, KafkaError) or [(each.value or "").strip().lower() for each in entries] != ["false"]
+            for entries in (await self.describe_configs(brokers, names=[_OPEN_WITHOUT_ENTRIES])).values()
+        )
 
     async def list_configured_groups(self) -> list[str] | None:
         """Return None for Apache Kafka before 4.1, which cannot list them."""

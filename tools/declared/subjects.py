@@ -1,5 +1,6 @@
 """Compares the declared subjects with a schema registry, and registers what it lacks. All methods block."""
 
+import hashlib
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING, Final, TypeVar, cast
@@ -9,7 +10,7 @@ from client.schemas import format as formats
 from client.schemas.format import InvalidSchema, Schema
 from client.schemas.registry import SchemaReference, SchemaRegistry, SchemaRegistryError, SchemaText, SchemaVersion
 from tools.declared.model import Reference, SchemaFile, Subject
-from tools.declared.plan import Plan, RegisterSchema, SetCompatibility, Step
+from tools.declared.plan import KeepVersion, Plan, RegisterSchema, Risk, SetCompatibility, Step
 
 if TYPE_CHECKING:
     from client.schemas.protobuf.schema import ProtobufSchema
@@ -50,9 +51,7 @@ class Subjects:
             for layer in self._layers():
                 names = [name for name in layer if name in wanted]
                 for each in in_threads(lambda name: self._plan_subject(name, exists=name in existing), names):
-                    plan.steps += each.steps
-                    plan.refusals += each.refusals
-                    plan.omitted += each.omitted
+                    plan.extend(each)
         return plan
 
     def take(self, action: SetCompatibility | RegisterSchema) -> None:
@@ -86,8 +85,12 @@ class Subjects:
         missing = [each for each in schemas if each not in self._versions]
         if refusal := self._wrong_order(schemas, found, missing) or self._outdated(schemas, versions):
             return Plan(refusals=[f"subject {name} {refusal}"])
-        if found and not missing and (newer := [each for each in versions if each > found[-1]]):
-            plan.omitted.append(f"subject {name}: the newer version {', '.join(map(str, newer))}")
+        if found and not missing and versions[-1] > found[-1] and not self._is_renumbered(schemas[-1], versions[-1]):
+            last = self._file(schemas[-1]).name
+            text = f"keep the newer version {versions[-1]} as the latest, although {last} is version {found[-1]}"
+            consequence = f"serializers that use the latest version do not use {last}, until you delete the newer ones"
+            risk = Risk(f"{name}/latest={versions[-1]}", consequence)
+            plan.steps.append(Step("subject", name, text, KeepVersion(name), risk))
         if missing or subject.compatibility:
             self._plan_versions(plan, name, missing, versions)
         mode = mode_of(self.registry, name) if plan.steps else ""
@@ -149,15 +152,32 @@ class Subjects:
             try:
                 conflicts = self._ask(name, text) if text else self._compare(each, level, versions, missing[:count])
             except InvalidSchema as error:
-                plan.refusals.append(f"subject {name}: {file.name} is not a valid schema: {error}")
+                plan.refusals.append(f"subject {name}: {file.name} is not a valid schema: {error}{_type_advice(file)}")
                 return
             if conflicts:
                 advice = f"correct the schema, or declare it as {{file: {file.name}, breaking: true}}"
                 plan.refusals.append(
                     f"subject {name}: {file.name} is not {level} compatible: {conflicts[0]} -> {advice}"
                 )
-            plan.steps.append(Step("subject", name, f"register {file.name}", RegisterSchema(each)))
+            risk = self._breaking_risk(each, wanted, versions, missing[:count])
+            plan.steps.append(Step("subject", name, f"register {file.name}", RegisterSchema(each), risk))
         set_level(wanted)
+
+    def _breaking_risk(
+        self, new: Reference, level: str, versions: Sequence[int], planned: Sequence[Reference]
+    ) -> Risk | None:
+        """The confirmation has a checksum of the schema, because the mark in the file outlasts later edits."""
+        file = self._file(new)
+        if not (file.is_breaking and versions):
+            return None
+        try:
+            conflicts = self._compare(new, level, versions, planned)
+        except InvalidSchema as error:
+            conflicts = [f"it cannot be compared: {error}"]
+        if not conflicts:
+            return None
+        checksum = hashlib.sha256("\0".join((file.text, *self._imports_of(file).values())).encode()).hexdigest()[:12]
+        return Risk(f"{new.subject}/breaking={checksum}", f"the schema is not {level} compatible: {conflicts[0]}")
 
     def _find(self, schemas: Sequence[Reference], versions: Sequence[int]) -> dict[Reference, int]:
         """Return the version of each schema of a subject that needs no registration."""
@@ -184,6 +204,13 @@ class Subjects:
 
     def _declares_latest(self, schemas: Sequence[Reference], versions: Sequence[int]) -> bool:
         return self._is_copy(self.registry.version(schemas[0].subject, versions[-1]), reversed(schemas))
+
+    def _is_renumbered(self, schema: Reference, version: int) -> bool:
+        """A registry lists a Protobuf file with a map once for each numbering of its nested messages."""
+        text, stored = self._text_of(schema), self.registry.version(schema.subject, version)
+        if text is None or text.schema_type != "PROTOBUF" or list(stored.schema.references) != text.references:
+            return False
+        return self._is_copy(stored, [schema])
 
     def _is_copy(self, stored: SchemaVersion, schemas: Iterable[Reference]) -> bool:
         """Return whether a version has the text of one of the schemas, whatever the version imports.
@@ -264,6 +291,13 @@ class Subjects:
 
     def _file(self, schema: Reference) -> SchemaFile:
         return self._declared[schema.subject].schemas[schema.position]
+
+
+def _type_advice(file: SchemaFile) -> str:
+    """Avro schemas are often saved as `.json`, which stands for JSON Schema."""
+    if file.schema_type != "JSON" or _fingerprint("AVRO", file.text, {}) is None:
+        return ""
+    return f" -> it is valid Avro, so declare it as {{file: {file.name}, type: avro}}"
 
 
 def mode_of(registry: SchemaRegistry, subject: str = "") -> str:

@@ -19,6 +19,14 @@ _VALUES_MAX: Final = 1_000_000
 _NULLS: Final = ("", "~", "null", "Null", "NULL")
 _MERGE_KEY: Final = "<<"
 _COUNT: Final = re.compile(r"[1-9][0-9]{0,8}")
+#: What a key begins with. The rest may be a password, as in `password:secret` without a space.
+_KEY_START: Final = re.compile(r"[^\s:=]*")
+#: The usual mistakes, by the character at which the parser has stopped.
+_MISTAKES: Final = {
+    "\t": "a tab cannot indent -> use spaces",
+    "*": "a * at the start of a value refers to an anchor, and none has that name -> put the value in quotes",
+    **dict.fromkeys("@`%", "a value cannot begin with this character -> put the value in quotes"),
+}
 
 
 class FileError(ConfigError):
@@ -28,8 +36,9 @@ class FileError(ConfigError):
 class Value:
     """A node of the document. `name` is its key, for messages. The methods raise FileError."""
 
-    def __init__(self, node: yaml.Node, name: str, document: "_Document") -> None:
+    def __init__(self, node: yaml.Node, name: str, document: "_Document", *, is_in_braces: bool = False) -> None:
         self._node = node
+        self._is_in_braces = is_in_braces
         self._document = document
         self.name = name
         document.value_count += 1
@@ -53,24 +62,45 @@ class Value:
     def is_mapping(self) -> bool:
         return isinstance(self._node, yaml.MappingNode)
 
+    @property
+    def is_list(self) -> bool:
+        return isinstance(self._node, yaml.SequenceNode)
+
+    @property
+    def is_quoted(self) -> bool:
+        return isinstance(self._node, yaml.ScalarNode) and bool(self._node.style)
+
     def text(self) -> str:
         if not isinstance(self._node, yaml.ScalarNode) or self._plain() in _NULLS:
             raise self._wrong_type("a text or a number")
         return str(self._node.value)
 
+    def joined_text(self) -> str:
+        """Return a text, or the texts of a list as Kafka writes one."""
+        return ",".join(each.text() for each in self.items()) if self.is_list else self.text()
+
+    def refuse_split_text(self) -> None:
+        """Between braces, a comma ends a value, and the rest becomes a key without a value."""
+        if self._is_in_braces and self._plain() == "":
+            raise self.error(
+                "between braces, a key has no value -> put a value with a comma in quotes, and a space after each colon"
+            )
+
     def count(self) -> int:
-        if not _COUNT.fullmatch(self._plain() or ""):
+        if not (isinstance(self._node, yaml.ScalarNode) and _COUNT.fullmatch(self._node.value)):
             raise self._wrong_type("a whole number of at least 1")
         return int(self._node.value)
 
     def flag(self) -> bool:
-        if self._plain() not in ("true", "false"):
+        if not isinstance(self._node, yaml.ScalarNode) or self._node.value.lower() not in ("true", "false"):
             raise self._wrong_type("true or false")
-        return self._plain() == "true"
+        return bool(self._node.value.lower() == "true")
 
     def choice(self, choices: Collection[str]) -> str:
         if (text := self.text()) not in choices:
-            raise self.error(f"{self.name} cannot be {text!r} -> choose from {', '.join(choices)}")
+            raise self.error(
+                f"{self.name} has an unknown value{did_you_mean(text, choices)} -> choose from {', '.join(choices)}"
+            )
         return text
 
     def items(self) -> list["Value"]:
@@ -81,19 +111,24 @@ class Value:
         return [Value(each, self.name, self._document) for each in nodes]
 
     def entries(self) -> list[tuple["Value", "Value"]]:
-        """Return the keys and the values of a mapping. A key without a value stands for an empty mapping."""
+        """Return the keys and the values of a mapping. No value, or an empty list, stands for an empty mapping."""
         return list(self._entries(0).values())
 
-    def fields(self, *known: str) -> dict[str, "Value"]:
-        """Return the values of a mapping that may have only these keys."""
-        for key, value in (entries := self.entries()):
-            if value.name not in known:
-                close = did_you_mean(value.name, known)
-                raise key.error(f"{self.name} has the unknown key {value.name!r}{close} -> use {', '.join(known)}")
-        return {value.name: value for _, value in entries}
+    def fields(self, *known: str, ignored_prefix: str = "", is_secret: bool = False) -> dict[str, "Value"]:
+        """Return the values of a mapping that may have only these keys. With `is_secret`, no error quotes a key."""
+        fields = {}
+        for key, value in self.entries():
+            if value.name in known:
+                fields[value.name] = value
+            elif not (ignored_prefix and value.name.startswith(ignored_prefix)):
+                value.refuse_split_text()
+                start = "".join(_KEY_START.findall(value.name)[:1])
+                named = "an unknown key" if is_secret else f"the unknown key {start!r}"
+                raise key.error(f"{self.name} has {named}{did_you_mean(start, known)} -> use {', '.join(known)}")
+        return fields
 
     def _entries(self, depth: int) -> dict[str, tuple["Value", "Value"]]:
-        if self._plain() in _NULLS:
+        if self._plain() in _NULLS or (self.is_list and not self._node.value):
             return {}
         if not self.is_mapping:
             raise self._wrong_type("a mapping")
@@ -107,11 +142,14 @@ class Value:
             if (name := key_node.value) in own:
                 line = own[name][0]._node.start_mark.line + 1
                 raise key.error(f"{self.name} has the key {name!r} already in line {line} -> merge the two")
-            own[name] = key, Value(node, name, self._document)
+            own[name] = key, Value(node, name, self._document, is_in_braces=self._is_flow())
         if _MERGE_KEY in own and own[_MERGE_KEY][0]._plain():
             for merged in own.pop(_MERGE_KEY)[1].items():
                 own = merged._entries(depth + 1) | own
         return own
+
+    def _is_flow(self) -> bool:
+        return isinstance(self._node, yaml.CollectionNode) and bool(self._node.flow_style)
 
     def _plain(self) -> str | None:
         """Return the text of a scalar without quotes, or else None."""
@@ -137,15 +175,26 @@ def read_yaml(text: str, source: str) -> Value:
     """Return the top of the one document in `text`. Raises FileError."""
     try:
         _check_events(text, source)
-        node = yaml.compose(text, _LOADER)
+        nodes = [each for each in yaml.compose_all(text, _LOADER) if each.value != ""]
     except yaml.MarkedYAMLError as error:
-        problem = ", ".join(filter(None, (error.context, error.problem)))
+        problem = _mistake(text, error) or ", ".join(filter(None, (error.context, error.problem)))
         raise FileError(f"{source}{_line(error.problem_mark)}: the file is not valid YAML: {problem}") from None
     except yaml.YAMLError:
         raise FileError(f"{source} has a control character, which YAML does not allow") from None
-    if node is None:
+    if len(nodes) > 1:
+        raise FileError(f"{source}{_line(nodes[1].start_mark)}: the file must be a single document -> remove the ---")
+    if not nodes:
         raise FileError(f"{source} is empty -> declare topics, services, queues or subjects in it")
-    return Value(node, "the file", _Document(source))
+    return Value(nodes[0], "the file", _Document(source))
+
+
+def _mistake(text: str, error: yaml.MarkedYAMLError) -> str | None:
+    lines = text.splitlines()
+    for mark in filter(None, (error.problem_mark, error.context_mark)):
+        line = lines[mark.line] if mark.line < len(lines) else ""
+        if mistake := _MISTAKES.get("\t" if line.lstrip(" ").startswith("\t") else line[mark.column : mark.column + 1]):
+            return mistake
+    return None
 
 
 def _check_events(text: str, source: str) -> None:
@@ -154,7 +203,11 @@ def _check_events(text: str, source: str) -> None:
     for event in yaml.parse(text, _LOADER):
         depth += isinstance(event, yaml.CollectionStartEvent) - isinstance(event, yaml.CollectionEndEvent)
         if depth > _DEPTH_MAX or getattr(event, "tag", None):
-            problem = "the values are nested too deeply" if depth > _DEPTH_MAX else "tags are not supported"
+            problem = (
+                "the values are nested too deeply"
+                if depth > _DEPTH_MAX
+                else "tags are not supported -> put a value that begins with ! in quotes"
+            )
             raise FileError(f"{source}{_line(event.start_mark)}: {problem}")
 
 

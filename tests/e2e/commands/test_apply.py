@@ -13,18 +13,20 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from blumfeld import SchemaRegistry
+from blumfeld import ConfigResource, ResourceType, SchemaRegistry
 from blumfeld.sync import Admin
 from blumfeld.testing import local_cluster
 from cli.main import main
 from client.admin.calls import AdminCalls
 from client.schemas.registry import SchemaReference, SchemaText
+from tests.e2e.commands.declared_effects import Place, check_copy, check_effects
 from tests.e2e.commands.declared_files import avro, check_cluster, draw
 from tools.declared.applier import Applier
 from tools.declared.file import read_declaration
 from tools.registry_target import RegistryTarget
 
 ID = {"name": "id", "type": "int"}
+OPT_IN = "errors.deadletterqueue.group.enable"
 CHANGING_APIS = ("Create", "Delete", "Alter", "IncrementalAlter")
 
 
@@ -137,6 +139,11 @@ def test_after_an_interruption_a_second_run_completes_the_work_and_a_third_chang
         ({"queues": {"z": {"configs": {"share.delivery.count.limit": "many"}}}}, "share.delivery.count.limit", 1),
         ({"services": {"z": {"quotas": {"connection_creation_rate": 1}}}}, "connection_creation_rate", 1),
         ({"services": {"z": {"password": {"variable": "UNSET"}}}}, "set the variable UNSET", 2),
+        ({"queues": {"z": {"configs": {"errors.deadletterqueue.topic.name": "z"}}}}, "does not start with", 1),
+        ({"queues": {"z": None}, "topics": {"dlq.z": {"configs": {"cleanup.policy": "compact"}}}}, "is compacted", 1),
+        ({"queues": {"z": None}, "topics": {"dlq.z": {"configs": {OPT_IN: False}}}}, "does not allow them", 1),
+        ({"services": {"admin": {"password": {"variable": "PASSWORD"}}}}, "is the user of this command", 1),
+        ({"subjects": {"z": {"schemas": {"file": "id.avsc", "type": "json"}}}}, "type: avro", 1),
         ({"subjects": {"z": {"schemas": "broken.avsc"}}}, "not a valid schema", 1),
         ({"subjects": {"z": {"schemas": ["empty.avsc", "id.avsc"]}}}, "not BACKWARD compatible", 1),
         ({"subjects": {"old": {"schemas": "id.avsc"}}}, "not BACKWARD compatible", 1),
@@ -202,9 +209,10 @@ def test_a_file_that_a_serializer_has_registered_does_not_replace_a_newer_versio
     versions = registry.versions(name)
     declared = f'syntax = "proto3"; message A {{ map<string, int32> m = 1; {field} message N {{}} }}'
     (tmp_path / "a.proto").write_text(declared)
-    blumfeld(cluster, "apply f.yaml", {"subjects": {name: {"schemas": "a.proto"}}})
+    blumfeld(cluster, "apply f.yaml --check", {"subjects": {name: {"schemas": "a.proto"}}}, 14)
+    assert "keep the newer version" in blumfeld(cluster, "apply f.yaml", exit_code=1).output
+    blumfeld(cluster, f"apply f.yaml --confirm {name}/latest={versions[-1]}")
     assert registry.versions(name) == versions
-    assert f"subject {name}: the newer version" in json.dumps(plan(cluster))
 
 
 @pytest.mark.parametrize("depth", [1, 2])
@@ -256,7 +264,9 @@ def test_other_imports_do_not_make_an_earlier_version_the_latest(cluster, tmp_pa
         (tmp_path / "o").write_text(importing)
         schemas = [{"file": "o", "type": kind, "references": {"A": subject}}]
         subjects = {subject: {"schemas": [{"file": "a", "type": kind}]}, importer: {"schemas": schemas}}
-        return blumfeld(cluster, "apply f.yaml", {"subjects": subjects}, exit_code).output
+        return blumfeld(
+            cluster, f"apply f.yaml --confirm {importer}/latest=2", {"subjects": subjects}, exit_code
+        ).output
 
     registry, importer, common = registry_of(cluster), f"back-{kind}-{change}", f"common-{kind}-{change}"
     old, new = record("O", ("A", "a")), record("O", ("A", "a"), ("string", "added"))
@@ -331,6 +341,47 @@ def test_the_importers_of_a_reordered_file_are_registered_again(cluster, tmp_pat
     assert [registry.look_up(importer, each).version for each in wanted] == [3, 4]
 
 
+def test_the_mark_of_a_breaking_schema_covers_only_the_confirmed_text(cluster, tmp_path):
+    def confirmations(*fields):
+        (tmp_path / "a.avsc").write_text(avro(*fields))
+        subject = {"compatibility": "FULL", "schemas": {"file": "a.avsc", "breaking": True}}
+        return [
+            each["confirm"] for each in plan(cluster, {"subjects": {"marked": subject}})["steps"] if each["confirm"]
+        ]
+
+    assert confirmations() == []
+    blumfeld(cluster, "apply f.yaml")
+    assert confirmations(ID | {"default": 0}) == []
+    [first] = confirmations(ID)
+    blumfeld(cluster, f"apply f.yaml --confirm {first}")
+    assert confirmations(ID | {"type": "string"}) not in ([], [first])
+    blumfeld(cluster, f"apply f.yaml --confirm {first}", exit_code=1)
+    assert registry_of(cluster).versions("marked") == [1, 2]
+
+
+def test_the_default_dead_letter_topic_of_a_queue_that_the_file_omits_takes_dead_letters(cluster):
+    blumfeld(cluster, "apply f.yaml", {"topics": {"dlq.omitted": None}})
+    with Admin(cluster.administrator.settings) as admin:
+        [[entry]] = admin.describe_configs([ConfigResource(ResourceType.TOPIC, "dlq.omitted")], names=[OPT_IN]).values()
+    assert entry.value == "true"
+
+
+def test_a_topic_that_the_user_cannot_describe_does_not_count_as_missing(cluster, tmp_path):
+    place = Place(cluster.administrator.settings, tmp_path)
+    blumfeld(cluster, "apply f.yaml", {"topics": {"unseen": None}})
+    assert "allow Describe" in place.run("apply", "f.yaml", login=place.add_user("blind"), exit_code=None).output
+
+
+@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("is_open", [False, True])
+def test_after_exit_code_0_clients_can_do_what_the_file_declares(tmp_path, seed, is_open):
+    rng, settings = random.Random(seed), {"allow.everyone.if.no.acl.found": str(is_open).lower()}
+    with local_cluster(1, secure=True, settings=settings) as source, local_cluster(1) as copy:
+        place = Place(source.administrator.settings, tmp_path, is_open=is_open)
+        topics = check_effects(rng, "e-", place, has_few_permissions=seed % 2 == 0)
+        check_copy(rng, place, Place({"bootstrap.servers": copy.bootstrap_servers}, tmp_path), topics)
+
+
 def test_a_queue_that_the_user_cannot_list_counts_as_existing(cluster, tmp_path):
     service = {"acls": {"allow": "alter-configs", "group": "hidden"}, "password": {"variable": "PASSWORD"}}
     blumfeld(cluster, "apply f.yaml", {"services": {"deployer": service}})
@@ -386,7 +437,7 @@ def test_an_export_names_what_it_leaves_out_and_apply_takes_the_rest(cluster):
         "the setting normalize of the subject '<<'",
         *(f"the subject {name!r}" for name in ("circle-a", "circle-b", "importer", "own", "space ")),
     ]
-    assert "has everything" in blumfeld(cluster, "apply new/directory/f.yaml --check").output
+    assert "does not differ" in blumfeld(cluster, "apply new/directory/f.yaml --check").output
     cluster.reset()
 
 
@@ -426,10 +477,12 @@ def test_an_export_changes_nothing_in_its_cluster_and_makes_an_empty_cluster_equ
     }
     blumfeld(cluster, "apply f.yaml", file)
     source = exported(cluster, "source")
-    assert "has everything" in blumfeld(cluster, "apply source/f.yaml --check").output
+    checked = blumfeld(cluster, "apply source/f.yaml --check").output
+    assert "not compared: the password of admin is missing" in checked
+    assert "has everything" not in checked
     assert "exists already" in blumfeld(cluster, "export source/f.yaml", exit_code=3).output
-    for variable in re.findall(r"PASSWORD_OF_\w+", source["f.yaml"]):
-        monkeypatch.setenv(variable, "another password")
+    for variable in set(re.findall(r"PASSWORD_OF_\w+", source["f.yaml"])) - {"PASSWORD_OF_ADMIN"}:
+        monkeypatch.setenv(variable, "a password")
     with local_cluster(1, secure=True) as empty:
         blumfeld(empty, "apply source/f.yaml")
         assert exported(empty, "copy") == source

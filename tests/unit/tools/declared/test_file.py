@@ -15,6 +15,9 @@ from cluster.config.values import ConfigError
 from tools import declared
 from tools.declared.file import read_declaration
 from tools.declared.model import Reference, Topic
+from tools.declared.passwords import passwords_for
+from tools.declared.planner import plan_cluster
+from tools.declared.state import ClusterState
 from tools.security.acl_rules import Rules, group_resources, new_entries
 from tools.test_support.users import Permissions
 
@@ -99,14 +102,28 @@ def test_a_grant_gives_the_same_entries_in_the_file_the_fixtures_and_the_command
         ("topics:\n  a: {partitions: 010}", 2, "whole number"),
         ("topics:\n  a: {replicas: 0}", 2, "whole number"),
         ("topics:\n  a:\n    configs:\n      retention.ms:", 4, "is empty"),
-        ("topics:\n  a:\n    configs: {cleanup.policy: [compact]}", 3, "is a list"),
+        ("topics:\n  a:\n    configs: {cleanup.policy: {a: b}}", 3, "is a mapping"),
+        ("topics:\n  a:\n    configs: {cleanup.policy: compact,delete}", 3, "a comma in quotes"),
+        ("services:\n  a:\n    read: [*]", 3, "in quotes"),
+        ("services:\n  a:\n    read: *", 3, "in quotes"),
+        ("services:\n  a:\n    password: *hunter2", 3, "in quotes"),
+        ("services:\n  a:\n    password: {hunter2}", 3, "has no value"),
+        ("services:\n  a:\n    password: {hunter2: a}", 3, "an unknown key"),
+        ("services:\n  a: {password:hunter2}", 2, "a space after each colon"),
+        ("services:\n  a:\n    password=hunter2: a", 3, "unknown key 'password'"),
+        ("services:\n  a:\n    password: {variable: A, mechanisms: hunter2}", 3, "choose from"),
+        ("services:\n  a:\n    groups: billing, audit", 3, "a name with a comma"),
+        ("services:\n  a:\n    groups:\n      - billing, audit", 4, "a name with a comma"),
+        ("services:\n  a:\n    acls: {deny: read, group: payroll-*}", 3, "prefix: true"),
+        ("services:\n  a:\n    acls: {deny: read, group: payroll-*, prefix: true}", 3, "without \\*"),
+        ("services:\n  a:\n    acls: {deny: all, transactional_id: 'a, b'}", 3, "its own entry"),
         ("topics:\n  - a", 2, "must be a mapping"),
         ("topics:\n  a b:", 2, "only ASCII letters"),
         ("topics:\n  _schemas:", 2, "internal topic"),
         ("topics:\n  a:\n    configs: {leader.replication.throttled.replicas: '*'}", 3, "state of a tool"),
         ("topics:\n  a:\n    configs: {blumfeld.mirror.source: b}", 3, "state of a tool"),
-        ("topics:\n\ta:", 2, "not valid YAML"),
-        ("topics: {}\n---\ntopics: {}", 2, "single document"),
+        ("topics:\n\ta:", 2, "not valid YAML: a tab"),
+        ("topics: {}\n---\ntopics: {}", 3, "single document"),
         ("topics: !!python/object:os.system {}", 1, "tags"),
         ("topics: &a {<<: *a}", 1, "into itself"),
         ("topics: " + "[" * 100_000, 1, "nest"),
@@ -135,6 +152,38 @@ def test_a_mistake_is_refused_with_its_line(tmp_path, text, line, words):
     assert "hunter2" not in str(raised.value)
 
 
+@pytest.mark.parametrize(
+    ("text", "same"),
+    [
+        ("topics: {a: {partitions: '3'}}", "topics: {a: {partitions: 3}}"),
+        ("topics: {a: {configs: {k: [compact, delete]}}}", "topics: {a: {configs: {k: 'compact,delete'}}}"),
+        ("topics: []", "topics: {}"),
+        ("---\ntopics: {a: }\n---\n", "topics: {a: }"),
+        (
+            "services: {a: {acls: {allow: alter, cluster: True}}}",
+            "services: {a: {acls: {allow: alter, cluster: true}}}",
+        ),
+        ("services: {a: {groups: ['b,c']}}", "services: {a: {acls: {allow: read, group: 'b,c', prefix: false}}}"),
+    ],
+)
+def test_an_ordinary_spelling_declares_the_same(tmp_path, text, same):
+    assert read(tmp_path, text) == read(tmp_path, same)
+
+
+def test_subjects_that_share_a_schema_file_share_its_text(tmp_path):
+    first, second = read(tmp_path, "subjects: {a: {schemas: a.avsc}, b: {schemas: a.avsc}}").subjects.values()
+    assert first.schemas[0].text is second.schemas[0].text
+
+
+@pytest.mark.parametrize("source", ["variable: hunter2", "variable: HUNTER2", "variable: HUNTER_2", "file: hunter2"])
+def test_a_password_that_a_template_has_put_in_place_of_its_source_is_not_printed(tmp_path, monkeypatch, source):
+    monkeypatch.setenv("RENDERED", "HUNTER_2")
+    found = read(tmp_path, f"services: {{a: {{password: {{{source}}}}}}}")
+    with pytest.raises(ConfigError, match="the password of a is missing") as raised:
+        passwords_for(plan_cluster(found, ClusterState()), found)
+    assert "hunter" not in str(raised.value).lower()
+
+
 def test_aliases_cannot_make_a_small_file_huge(tmp_path, monkeypatch):
     monkeypatch.setattr("tools.declared.yaml_nodes._VALUES_MAX", 1000)
     merges = "".join(f"x-{n + 1}: &m{n + 1} {{<<: [*m{n}, *m{n}, *m{n}]}}\n" for n in range(19))
@@ -158,7 +207,7 @@ def test_the_json_schema_has_the_keys_that_the_reader_has(tmp_path):
             read(tmp_path, json.dumps(sample))
         except ConfigError as error:
             assert not jsonschema.Draft7Validator(SCHEMA).is_valid(sample)
-            listed.update(frozenset(each.split(", ")) for each in re.findall(r"unknown key .* -> use (.*)", str(error)))
+            listed.update(frozenset(each.split(", ")) for each in re.findall(r"unknown key.* -> use (.*)", str(error)))
         del mapping["zzz"]
     assert listed == {
         frozenset(each["properties"]) for each in (SCHEMA, *SCHEMA["definitions"].values()) if "properties" in each

@@ -122,12 +122,12 @@ OPERATIONS_BY_TYPE = [(kind, operation) for kind, operations in OPERATIONS.items
 def acls(draw):
     kind, operation = draw(st.sampled_from(OPERATIONS_BY_TYPE))
     is_cluster = kind is AclResourceType.CLUSTER
-    names = ["kafka-cluster"] if is_cluster else ["t", "on", "*"] + ["t*"] * (kind is AclResourceType.GROUP)
+    names = ["kafka-cluster"] if is_cluster else ["t", "on", "*"] + ["t*", "t,u"] * (kind is AclResourceType.GROUP)
     name = draw(st.sampled_from(names))
     return Acl(
         resource_type=kind,
         resource_name=name,
-        pattern_type=draw(st.sampled_from([PatternType.LITERAL, PatternType.PREFIXED][: 1 + (name in ("t", "t*"))])),
+        pattern_type=draw(st.sampled_from([PatternType.LITERAL, PatternType.PREFIXED][: 1 + (name == "t")])),
         principal="User:a",
         host=draw(st.sampled_from(["*", "*", "10.0.0.1"])),
         operation=operation,
