@@ -10,6 +10,7 @@ from client.config import CONSUMER_KEYS, PRODUCER_KEYS, SHARE_CONSUMER_KEYS
 from client.foreign_settings import FOREIGN_ADVICE, FOREIGN_NAMES
 from client.security.settings import ALIASES, canonical_name
 from cluster.config.properties import has_form_of_key, parse_properties
+from cluster.config.text import decode_text
 from cluster.config.values import ConfigError
 
 SERVERS_VARIABLE: Final = "KAFKA_BOOTSTRAP_SERVERS"
@@ -48,6 +49,12 @@ _HARMLESS: Final = (
     "ssl.trustmanager.algorithm",
 )
 _SIMILARITY_MIN: Final = 0.85
+#: Java's client has none of these keys.
+_LIBRDKAFKA_KEYS: Final = frozenset({"sasl.username", "sasl.password", *ALIASES})
+#: The keys whose values may have a backslash of their own.
+_NAME_OR_SECRET: Final = re.compile(r".*\.(username|password|secret|location)")
+_ASSIGNMENT: Final = re.compile(r"^[ \t]*([a-z._]+)[ \t]*=(.*)", re.MULTILINE)
+_SECTION: Final = re.compile(r"^[ \t]*\[[\w .-]+\][ \t\r]*$", re.MULTILINE)
 
 
 class ClientFile(NamedTuple):
@@ -59,13 +66,27 @@ class ClientFile(NamedTuple):
 def read_client_file(path: Path, *, is_for_tool: bool = True) -> ClientFile:
     """Raises ConfigError if the file is unreadable, and as `sort_keys` does."""
     try:
-        values = parse_properties(data := path.read_bytes(), str(path))
+        data = path.read_bytes()
     except OSError as error:
         raise ConfigError(f"{path} cannot be read: {error.strerror}") from None
+    _refuse_other_formats(text := decode_text(data, str(path)), path)
+    values = parse_properties(text, str(path))
     try:
         return sort_keys(values, is_for_tool=is_for_tool, file_data=data)
     except ConfigError as error:
         raise ConfigError(f"{path}: {error}") from None
+
+
+def _refuse_other_formats(text: str, path: Path) -> None:
+    """Java's format would drop a backslash that kcat keeps, and mix the sections of an INI file. Raises ConfigError."""
+    if len(_SECTION.findall(text)) > 1:
+        raise ConfigError(f"{path} has several [sections], which a client file cannot have -> give each its own file")
+    written = {name.replace("_", "."): value for name, value in _ASSIGNMENT.findall(text)}
+    if _LIBRDKAFKA_KEYS.isdisjoint(written):
+        return
+    for name, value in written.items():
+        if _NAME_OR_SECRET.fullmatch(name) and "\\" in value.replace("\\\\", ""):
+            raise ConfigError(f"{path}: {name} has a backslash, which is an escape here -> write it twice")
 
 
 def names_servers(settings: Mapping[str, str], servers: str) -> bool:
@@ -86,6 +107,8 @@ def sort_keys(values: Mapping[str, str], *, is_for_tool: bool, file_data: bytes 
             found.settings[key] = value
         elif key in KNOWN_KEYS or key in _HARMLESS:
             found.ignored.append(name)
+        elif (lower := own_name(name.lower().removeprefix("kafka_"))) in KNOWN_KEYS:
+            problems.append(f"{name} is not a setting of this client; did you mean {lower}?")
         elif similar := get_close_matches(key, [*KNOWN_KEYS, *ALIASES], n=1, cutoff=_SIMILARITY_MIN):
             problems.append(f"{name} is not a setting of this client; did you mean {similar[0]}?")
         elif key.startswith(SECURITY_PREFIXES):

@@ -31,6 +31,23 @@ def test_one_file_serves_every_client_and_a_keyword_overrides_it(file, caplog):
     assert ("ignoring client.dns.lookup" in caplog.text, "secret" in repr(settings)) == (True, False)
 
 
+@pytest.mark.parametrize(
+    ("line", "problem"),
+    [
+        (r"sasl.password=hunter\2", "sasl.password has a backslash"),
+        (r"sasl.username=CORP\svc", "sasl.username has a backslash"),
+        (r"ssl.key.password=hunter\user", "ssl.key.password has a backslash"),
+        ("[dev]\nacks=1\n[prod]\nacks=all", r"several \[sections\]"),
+        ("SECURITY_PROTOCOL=SSL", r"did you mean security\.protocol"),
+    ],
+)
+def test_a_file_in_another_format_is_refused_and_not_misread(file, line, problem):
+    with pytest.raises(ConfigError, match=problem) as raised:
+        load_settings(file(f"{LOGIN}{line}"))
+    assert "hunter" not in str(raised.value)
+    assert load_settings(file(rf"{LOGIN}sasl.username=CORP\\svc")).admin["sasl_username"] == r"CORP\svc"
+
+
 def test_no_message_shows_a_stray_line_or_a_password_in_an_address(file, caplog):
     load_settings(file(f"{LOGIN}hunter2\nMIIEvQ==\nclient.dns.lookup=x"))
     assert "a line that is no key, client.dns.lookup" in caplog.text
