@@ -79,7 +79,7 @@ async def resend(session: Session, arguments: Arguments) -> dict[str, Any]:
     if (to := arguments.text("to")) == arguments.text("topic"):
         # No replay sends to its own source, so the ledger needs no entry.
         return await resend_without_entry(session, arguments)
-    choice = replace(_one_record(arguments), to=to, uncommitted=True, needs_ledger=False)
+    choice = replace(_one_record(arguments), to=to, uncommitted=True)
     run = await _run(session, arguments, choice)
     if run.question is not None:
         return {"question": one_line(run.question)}

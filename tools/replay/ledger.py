@@ -33,7 +33,7 @@ from tools.backup.replay_entries import (
 from tools.search.scan import Scan
 
 LEDGER_TOPIC: Final = REPLAY_LEDGER
-#: The consumer group with this prefix and a share group's name has the progress of `group redrive` without the ledger.
+#: The consumer group with this prefix and a share group's name has the stored progress of an earlier `group redrive`.
 REDRIVE_GROUP_PREFIX: Final = "blumfeld-redrive."
 
 #: (the key up to its block, the leader epoch) -> the bits.

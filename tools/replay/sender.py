@@ -144,12 +144,12 @@ class Sender:
 
     async def _write(self, records: Sequence[Outgoing]) -> RecordMetadata:
         try:
-            return await write(self._producer, records)
+            return await _write(self._producer, records)
         except KafkaError as error:
             raise _Refused(error) if error.code in _REFUSALS else error from None
 
 
-async def write(producer: Producer, records: Sequence[Outgoing]) -> RecordMetadata:
+async def _write(producer: Producer, records: Sequence[Outgoing]) -> RecordMetadata:
     """Return the place of the last record. Raises KafkaError, and of several a refusal."""
     failed_before = producer.counters.failed
     try:

@@ -95,7 +95,7 @@ def test_the_commands_that_the_denials_name_let_a_producer_write(tmp_path):
         blumfeld("down", *here)
 
 
-def test_redrive_sends_each_letter_once_while_its_user_gains_the_rights_of_a_replay(tmp_path):
+def test_redrive_sends_nothing_until_its_user_has_the_rights_of_a_replay(tmp_path):
     here = ("--dir", str(tmp_path))
     blumfeld("up", "--secure", "-n", "1", "--port", str(free_ports(1)), "--detach", "--no-console", *here)
     try:
@@ -113,6 +113,8 @@ def test_redrive_sends_each_letter_once_while_its_user_gains_the_rights_of_a_rep
         allow = "acl add --allow-principal ops --operation "
         run(allow + "describe-configs --group w")
         run(allow + "read --topic dlq.jobs --group blumfeld-redrive.w")
+        run(allow + "describe --group w")
+        redrive = "group redrive w -X sasl.username=ops -X sasl.password=opsopsops"
         rights = ["write --topic jobs", "read --topic _blumfeld_replays", "create --topic _blumfeld_replays"]
         rights += ["write --transactional-id blumfeld-replay.dlq.jobs", "write --topic _blumfeld_replays"]
         with Producer(config) as producer:
@@ -120,8 +122,11 @@ def test_redrive_sends_each_letter_once_while_its_user_gains_the_rights_of_a_rep
                 run(allow + right)
                 headers = {"__dlq.errors.topic": "jobs", "__dlq.errors.group": "w"}
                 producer.send_and_wait("dlq.jobs", str(number), headers=headers)
-                output = run("group redrive w -X sasl.username=ops -X sasl.password=opsopsops")
-                assert ("sent 1 dead letter" in output, "cannot use" in output) == (True, right != rights[-1]), output
+                if right != rights[-1]:
+                    refused = invoke(main, [*redrive.split(), *here])
+                    assert (refused.exit_code > 0, "cannot use" in refused.output) == (True, True), refused.output
+                    assert run("consume jobs --from beginning --until end --uncommitted") == ""
+        assert "sent 5 dead letters" in run(redrive)
         assert run("consume jobs --until end").split() == list("01234")
     finally:
         blumfeld("down", *here)

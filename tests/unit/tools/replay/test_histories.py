@@ -177,7 +177,7 @@ def test_the_notes_of_0_8_0_count_with_one_warning_and_then_hide_no_later_record
             it.write(1, 1)
             note(it)
             await it.replay()
-            assert (it.copies(), "for 2 sent records, a release before" in capsys.readouterr().err) == ({}, True)
+            assert (it.copies(), "for 2 sent records, an earlier run" in capsys.readouterr().err) == ({}, True)
             it.lose_end(1)
             it.write(1)
             await it.redrive()
