@@ -1,6 +1,7 @@
-"""The policies that each key of a node or a topic declares. Other modules derive their tables from these."""
+"""The policies that each key of a node, a topic or a group declares. Other modules derive their tables from these."""
 
 from enum import Enum, auto
+from typing import NamedTuple
 
 from cluster.config.values import Key
 from cluster.structures.value_class import value_class
@@ -55,7 +56,7 @@ class Copy(Enum):
 
 
 class Safer(Enum):
-    """Which of two values of a topic's key keeps more records."""
+    """Which of two values of a key keeps more records."""
 
     LARGER = auto()
     SMALLER = auto()
@@ -63,8 +64,18 @@ class Safer(Enum):
     LARGER_LIMIT = auto()
     #: The list that lacks an element of the other.
     FEWER_ELEMENTS = auto()
-    FALSE = auto()
-    NEITHER = auto()
+    #: The key's default is safer than each other value.
+    DEFAULT = auto()
+    TRUE = auto()
+    NOT_EMPTY = auto()
+
+
+class Loss(NamedTuple):
+    """How a change of a key can lose records. `losses.py` applies this for every tool."""
+
+    safer: Safer
+    #: What a change away from the safer value can do.
+    consequence: str
 
 
 @value_class(frozen=True, slots=True, kw_only=True)
@@ -82,4 +93,13 @@ class TopicKey(Key):
     #: The policy of `broker_key`.
     differing: Agreed | Own
     copy: Copy
-    safer: Safer
+    #: None if no change of the key can lose records.
+    loss: Loss | None
+
+
+@value_class(frozen=True, slots=True, kw_only=True)
+class GroupKey(Key):
+    """A key of a group."""
+
+    #: None if no change of the key can lose records.
+    loss: Loss | None

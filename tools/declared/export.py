@@ -19,12 +19,12 @@ from client.schemas.format import InvalidSchema, compared_versions
 from client.schemas.registry import SchemaRegistry, SchemaRegistryError, SchemaVersion, context_of
 from cluster.config.inherited_keys import ALWAYS_SET, DURABILITY, KEPT_EQUAL
 from cluster.config.keys import TOPIC_KEYS
+from cluster.config.losses import is_same
 from cluster.config.values import ConfigError
 from cluster.security.acls import Acl
 from cluster.security.scram import ScramMechanism
 from tools.declared.file import check_subject_name, read_service
 from tools.declared.grant_lines import service_fields
-from tools.declared.risks import is_same
 from tools.declared.state import Configs, Security, StateReader
 from tools.declared.subjects import TypedSchema, conflicts_of, in_threads, mode_of, parse_stored
 from tools.declared.yaml_nodes import read_yaml

@@ -12,11 +12,11 @@ from typing import Final, NamedTuple
 from client.admin.admin import ConfigResource, ResourceType
 from client.network.metadata import TopicMetadata
 from client.wording import count
-from cluster.config.share_defaults import DEAD_LETTER_TOPIC
+from cluster.config.losses import consequence_of, is_same
+from cluster.config.share_defaults import DEAD_LETTER_CONFIGS, DEAD_LETTER_OPT_IN, DEAD_LETTER_TOPIC
 from cluster.metadata.topic_names import metric_name
 from cluster.security.acls import WILDCARD, Acl, PatternType, Permission
 from cluster.security.principals import user
-from tools.changes.dead_letter_topics import NEEDED_CONFIGS, OPT_IN
 from tools.declared.model import Declaration, Service, Topic
 from tools.declared.plan import (
     AddAcls,
@@ -30,7 +30,6 @@ from tools.declared.plan import (
     SetQuotas,
     Step,
 )
-from tools.declared.risks import consequence_of, is_same
 from tools.declared.state import ClusterState, Configs, Security
 from tools.security.acl_rules import operation_name
 
@@ -54,8 +53,8 @@ def with_dead_letter_configs(declared: Declaration, state: ClusterState) -> Decl
         names.update(name for name in declared.topics if name.startswith(state.dead_letters.prefix or _USUAL_PREFIX))
     topics = dict(declared.topics)
     for name in names & topics.keys():
-        # An existing topic keeps its cleanup policy unless the file names another.
-        needed = {OPT_IN: NEEDED_CONFIGS[OPT_IN]} if name in state.topics else NEEDED_CONFIGS
+        # An existing topic keeps its cleanup policy and its retention, unless the file names others.
+        needed = {DEAD_LETTER_OPT_IN: "true"} if name in state.topics else DEAD_LETTER_CONFIGS
         topics[name] = replace(topics[name], configs={**needed, **topics[name].configs})
     return replace(declared, topics=topics)
 

@@ -4,7 +4,8 @@ from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from cluster.config.keys import TOPIC_KEYS
-from tools.backup.inherited_configs import configs_to_set, is_less_safe
+from cluster.config.losses import is_less_safe
+from tools.backup.inherited_configs import configs_to_set
 
 
 class SourceConfig(NamedTuple):

@@ -13,22 +13,28 @@ from client.group.protocol import by_topic
 from client.network.metadata import TopicMetadata
 from client.offsets import EARLIEST, LATEST
 from client.wording import count
+from cluster.config.keys import TOPIC_KEYS
+from cluster.config.losses import is_less_safe
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from cluster.wire.messages.configs import DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult
 from cluster.wire.messages.log_dirs import DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsSegment
 from tools.reports.topics import OPTIONAL_TIMEOUT_MS
 
-#: The broker's key for each topic key that removes records.
+_AFTER_MAX: Final = "message.timestamp.after.max.ms"
+#: The broker's key for each topic key whose change can remove records at once.
 _BROKER_KEYS: Final = {
-    "cleanup.policy": "log.cleanup.policy",
-    "retention.ms": "log.retention.ms",
-    "retention.bytes": "log.retention.bytes",
+    name: TOPIC_KEYS[name].broker_key for name in ("cleanup.policy", "retention.ms", "retention.bytes", _AFTER_MAX)
 }
 _TIERED: Final = "remote.storage.enable"
 _UNITS_MS: Final = {"log.retention.minutes": 60_000, "log.retention.hours": 3_600_000}
 #: What holds if no source has a value. Apache Kafka lists no synonym for the default of retention.ms.
-_DEFAULTS: Final = {"cleanup.policy": "delete", "retention.ms": str(7 * 86_400_000), "retention.bytes": "-1"}
+_DEFAULTS: Final = {
+    "cleanup.policy": "delete",
+    "retention.ms": str(7 * 86_400_000),
+    "retention.bytes": "-1",
+    _AFTER_MAX: "3600000",
+}
 _PRECEDENCE: Final = (
     ConfigSource.TOPIC,
     ConfigSource.DYNAMIC_BROKER,
@@ -41,23 +47,13 @@ _TOPICS_NAMED_MAX: Final = 5
 
 
 class Policy(NamedTuple):
-    """What removes the records of a topic. A negative limit is none."""
+    """What a change adds to the rules that remove the records of a topic. A negative limit is none."""
 
     retention_ms: int
     retention_bytes: int
     compacts: bool
-
-    def beyond(self, old: "Policy") -> "Policy":
-        """Return the parts of this policy that remove more than `old` does."""
-
-        def if_lower(limit: int, old_limit: int) -> int:
-            return limit if limit >= 0 and not 0 <= old_limit <= limit else -1
-
-        return Policy(
-            if_lower(self.retention_ms, old.retention_ms),
-            if_lower(self.retention_bytes, old.retention_bytes),
-            self.compacts and not old.compacts,
-        )
+    #: Whether time retention may now remove records whose timestamps are in the future.
+    expires_future: bool = False
 
 
 _KEEPS_ALL: Final = Policy(-1, -1, compacts=False)
@@ -69,7 +65,7 @@ class Removal(NamedTuple):
     #: The records past retention, and the remaining ones that compaction would begin to examine.
     expired: int
     compacted: int
-    #: The number of partitions that are left out, because their leaders have not told their offsets or sizes.
+    #: The number of partitions that are not counted, because their offsets, sizes or arrival times are unknown.
     unknown_partitions: int
 
 
@@ -94,7 +90,7 @@ class RemovalAdmin(Admin):
                 tiered.add(topic)
             # The broker refuses a value that is no number.
             with suppress(ValueError):
-                policies[topic] = _policy(entries, values, source).beyond(_policy(entries, {}, source))
+                policies[topic] = _added_policy(_values(entries, {}, source), _values(entries, values, source))
         affected = [each for each in topics if policies.get(each.name, _KEEPS_ALL) != _KEEPS_ALL]
         return describe_removals(await self._removals(affected, policies), tiered) if affected else ""
 
@@ -137,6 +133,8 @@ class RemovalAdmin(Admin):
                 unknown += 1
             else:
                 offsets = range(starts[key], ends[key])
+                # No request tells when a record arrived.
+                unknown += policy.expires_future and bool(offsets)
                 kept = by_time.get(key, offsets.start)
                 kept = offsets.stop if kept < 0 else kept
                 if key in segments:
@@ -174,10 +172,10 @@ class RemovalAdmin(Admin):
         return found
 
 
-def _policy(
+def _values(
     entries: Iterable[DescribeConfigsResourceResult], changes: Mapping[str, str | None], source: ConfigSource
-) -> Policy:
-    """Return a topic's policy after `changes` of the values from `source`. Raises ValueError."""
+) -> dict[str, str]:
+    """Return a topic's values after `changes` of those from `source`. Raises ValueError."""
     values = dict(_DEFAULTS)
     for entry in entries:
         if entry.name in changes:
@@ -193,9 +191,24 @@ def _policy(
             )
         elif entry.value is not None:
             values[entry.name] = entry.value
-    policies = {each.strip() for each in values["cleanup.policy"].split(",")}
-    limits = (int(values["retention.ms"]), int(values["retention.bytes"])) if "delete" in policies else (-1, -1)
-    return Policy(*limits, compacts="compact" in policies)
+    return values
+
+
+def _added_policy(old: Mapping[str, str], new: Mapping[str, str]) -> Policy:
+    """Raises ValueError."""
+    was, now = old["cleanup.policy"], new["cleanup.policy"]
+
+    def added_limit(key: str) -> int:
+        is_added = "delete" in now and ("delete" not in was or is_less_safe(key, new[key], old[key]))
+        return max(-1, int(new[key])) if is_added else -1
+
+    has_time_limit = "delete" in now and int(new["retention.ms"]) >= 0
+    return Policy(
+        added_limit("retention.ms"),
+        added_limit("retention.bytes"),
+        compacts="compact" in now and "compact" not in was,
+        expires_future=has_time_limit and is_less_safe(_AFTER_MAX, str(int(new[_AFTER_MAX])), old[_AFTER_MAX]),
+    )
 
 
 def _start_within(segments: Sequence[DescribeLogDirsSegment] | int, offsets: range, bytes_max: int) -> int:

@@ -301,6 +301,17 @@ async def test_a_lower_size_removes_as_many_records_as_it_has_announced(lab):
 
 
 @simulated()
+async def test_a_lower_limit_for_future_timestamps_warns_if_the_topic_has_a_retention(lab):
+    await lab.create(remote_storage_enable=False)
+    await lab.write(range(4), timestamp=lambda _: lab.clock.wall_ms() + 1_800_000)
+    admin, lower = RemovalAdmin(cluster=lab.admin.cluster), ConfigChange("message.timestamp.after.max.ms", "0")
+    await lab.admin.alter_configs(TOPIC, [ConfigChange("retention.ms", "60000")])
+    await asyncio.sleep(0.1)
+    assert "may be removed from 1 partition" in await admin.removal_warning(TOPIC, [lower])
+    assert await admin.removal_warning(TOPIC, [lower, ConfigChange("retention.ms", "-1")]) == ""
+
+
+@simulated()
 async def test_the_warning_says_that_retention_is_final_for_a_tiered_topic(lab):
     await lab.create(local_retention_ms=-2)
     await lab.write(range(4))
