@@ -81,13 +81,6 @@ async def zip_after_a_loop(consumer):
     await consumer.poll()
 
 
-async def search_before_a_loop(consumer):
-    records = await consumer.poll(10_000)
-    assert any(each.offset == 0 for each in records)
-    assert len(list(records)) == 3
-    await consumer.poll()
-
-
 async def take_two(consumer):
     await anext(consumer), await anext(consumer)
 
@@ -118,7 +111,6 @@ async def iterate_until_break(consumer):
         (commit_each_record, 3, False),
         (use_indexes, 2, True),
         (zip_after_a_loop, 3, False),
-        (search_before_a_loop, 3, False),
         (take_two, 1, True),
         (iterate_until_stop, 2, False),
         (iterate_until_break, 1, True),
@@ -144,6 +136,16 @@ def test_records_count_after_a_request_or_a_commit_and_closing_warns_of_the_rest
     assert ["are not committed" in line for line in caplog.messages] == [True] * warns
 
 
+async def log_after_a_failure(consumer, offset):
+    records = await consumer.poll(10_000)
+    try:
+        for record in records:
+            if record.offset == offset:
+                raise LookupError
+    except LookupError:
+        assert [each.offset for each in records] == [0, 1, 2]
+
+
 async def leave_the_second_loop(consumer):
     records = await consumer.poll(10_000)
     assert len(list(records)) == 3
@@ -159,6 +161,8 @@ async def leave_the_second_loop(consumer):
         (partial(stop_at, offset=2), 0),
         (commit_after_a_break, 2),
         (leave_the_second_loop, 0),
+        (partial(log_after_a_failure, offset=1), 0),
+        (partial(log_after_a_failure, offset=2), 0),
         (iterate_until_break, 1),
     ],
 )
