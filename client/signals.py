@@ -64,6 +64,20 @@ class StopSignals:
                 handler.uninstall()
 
 
+class BeforeDefault:
+    """A signal handler that calls `work`, and then lets the signal have its default effect."""
+
+    def __init__(self, work: Callable[[], None]) -> None:
+        self._work = work
+
+    def __call__(self, number: int, _frame: FrameType | None) -> None:
+        signal.signal(number, signal.SIG_DFL)
+        try:
+            self._work()
+        finally:
+            signal.raise_signal(number)
+
+
 class _Handler:
     """All clients that stop at a signal share its handler."""
 
@@ -94,7 +108,8 @@ def _is_unhandled(number: int) -> bool:
     """Whether a signal has its default effect, which for Ctrl-C under `asyncio.run` is to cancel the main task."""
     handler = signal.getsignal(number)
     is_asyncio = _asyncio_runner(handler) is not None
-    return is_asyncio or isinstance(handler, _Handler) or handler in (signal.SIG_DFL, signal.default_int_handler)
+    is_own = isinstance(handler, _Handler | BeforeDefault)
+    return is_asyncio or is_own or handler in (signal.SIG_DFL, signal.default_int_handler)
 
 
 def _asyncio_runner(handler: object) -> asyncio.Runner | None:

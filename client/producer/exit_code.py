@@ -9,6 +9,7 @@ import sys
 from contextlib import suppress
 from typing import Any, Final
 
+LOST_RECORDS_CODE: Final = 120
 _MESSAGE: Final = (
     "the exit code is 120, because records could not be sent -> close each producer, which raises its failures"
 )
@@ -45,9 +46,13 @@ def note_lost_records() -> None:
     _process_ids.add(os.getpid())
 
 
+def has_lost_records() -> bool:
+    return is_enabled and os.getpid() in _process_ids
+
+
 def fail_if_records_are_lost() -> None:
     """Called by an exit handler. An uncaught exception keeps its own exit code."""
-    if is_enabled and os.getpid() in _process_ids and uncaught_exception() is None:
+    if has_lost_records() and uncaught_exception() is None:
         sys.stderr = _UnflushableStream(sys.stderr)
         # The program may have closed the stream, or have none.
         with suppress(AttributeError, OSError, ValueError):

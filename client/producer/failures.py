@@ -1,14 +1,20 @@
-"""The failed sends that a program has not seen through a result or a callback. `flush` and `close` raise them."""
+"""The failed sends that a program has not seen through a result or a callback. `flush` and `close` raise them.
+
+A failure is raised to its sender, which is a thread or a task. A program may also send in some threads and flush in
+another, so the first `flush` of any other caller raises it too, unless the sender is flushing at that time.
+"""
 
 import os
 import sys
 import threading
-from collections import deque
-from collections.abc import Callable
+from collections import Counter, deque
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import Final, NamedTuple
-from weakref import WeakSet
+from weakref import WeakKeyDictionary, WeakSet
 
 from client.errors import ClientError
+from client.producer.delivery import SentBy
 from client.producer.exit_code import note_lost_records
 from client.wording import count
 from cluster.errors import KafkaError
@@ -25,6 +31,15 @@ class Failure(NamedTuple):
     error: KafkaError
     indexes: range
     seen: set[int]
+    senders: list[SentBy]
+
+
+class _Tally(NamedTuple):
+    first_error: KafkaError
+    record_count: int
+
+    def plus(self, earlier: "_Tally | None") -> "_Tally":
+        return self if earlier is None else _Tally(earlier.first_error, earlier.record_count + self.record_count)
 
 
 class UnseenFailures:
@@ -33,9 +48,11 @@ class UnseenFailures:
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._kept: deque[Failure] = deque()
-        self._count = 0
-        self._first_error: KafkaError | None = None
-
+        #: The failures that were raised to nobody, by sender. None stands for an unknown one.
+        self._unraised: dict[object, _Tally] = {}
+        #: Those that were raised only to another caller.
+        self._untold: WeakKeyDictionary[object, _Tally] = WeakKeyDictionary()
+        self._flushing: set[object] = set()
         #: The process whose records have failed.
         self._process_id = 0
 
@@ -51,23 +68,45 @@ class UnseenFailures:
             if len(self._kept) > _KEPT_MAX:
                 self._count_oldest()
 
-    def take(self, *, forgets: bool = True) -> ClientError | None:
-        """Return one error for all failures that are unseen."""
+    def add_late(self, sender: object, error: KafkaError) -> None:
+        """A record has failed before its sender was noted."""
+        with self._lock:
+            if sender is not None:
+                self._untold.setdefault(sender, _Tally(error, 1))
+
+    @contextmanager
+    def flushing(self, caller: object) -> Iterator[None]:
+        """Raise the failures for `caller` after a block that waits for the pending records."""
+        self._flushing.add(caller)
+        try:
+            yield
+            self.raise_any(sys.exception(), caller, is_last_call=False)
+        finally:
+            self._flushing.discard(caller)
+
+    def take(self, caller: object = None, *, forgets: bool = True) -> ClientError | None:
+        """Return one error for all failures that `caller` must be told of."""
         with self._lock:
             while self._kept:
                 self._count_oldest()
-            first, record_count = self._first_error, self._count
-            if forgets:
-                self._first_error, self._count = None, 0
-        if first is None:
+            total = None if caller is None else self._untold.get(caller)
+            if forgets and total is not None:
+                del self._untold[caller]
+            for sender in [each for each in self._unraised if each is caller or each not in self._flushing]:
+                tally = self._unraised.pop(sender) if forgets else self._unraised[sender]
+                total = tally.plus(total)
+                if forgets and sender is not caller and sender is not None:
+                    self._untold[sender] = tally.plus(self._untold.get(sender))
+        if total is None:
             return None
+        first, record_count = total
         own = first if isinstance(first, ClientError) else ClientError(first.code, first.message)
         summary = f"{count(record_count, 'record')} could not be sent"
         error = own.with_message(f"{summary}: {own.message}" if own.message else summary)
         error.__cause__ = first.__cause__
         return error
 
-    def raise_any(self, other: BaseException | None, *, is_last_call: bool) -> None:
+    def raise_any(self, other: BaseException | None, caller: object, *, is_last_call: bool) -> None:
         """Raise the unseen failures. If `other` is on its way, raise that instead, with a note about them.
 
         To return would let a program that is handling `other` continue as if its records were written. The program may
@@ -75,7 +114,7 @@ class UnseenFailures:
         """
         if isinstance(other, SystemExit) and other.code in (None, 0):
             other = None
-        if (error := self.take(forgets=other is None or is_last_call)) is None:
+        if (error := self.take(caller, forgets=other is None or is_last_call)) is None:
             return
         if threading.current_thread() is (main := threading.main_thread()) and not main.is_alive():
             # Python only prints the exception of an exit handler.
@@ -95,10 +134,11 @@ class UnseenFailures:
         return error
 
     def _count_oldest(self) -> None:
-        error, indexes, seen = self._kept.popleft()
-        if unseen_count := sum(index not in seen for index in indexes):
-            self._count += unseen_count
-            self._first_error = self._first_error or error
+        error, indexes, seen, senders = self._kept.popleft()
+        sender_of = {index: each.sender for each in senders.copy() for index in range(each.first, each.end)}
+        for sender, record_count in Counter(sender_of.get(index) for index in indexes if index not in seen).items():
+            known = sender if sender in self._unraised or len(self._unraised) < _KEPT_MAX else None
+            self._unraised[known] = _Tally(error, record_count).plus(self._unraised.get(known))
 
 
 def abandon_all() -> None:

@@ -102,7 +102,7 @@ class Producer(Generic[SentKeyT, SentValueT]):
         self, exc_type: type[BaseException] | None, exc: BaseException | None, traceback: TracebackType | None
     ) -> None:
         await self._close(INTERRUPTED_FLUSH_MS if is_interrupt(exc) else None)
-        self._sender.failures.raise_any(exc, is_last_call=True)
+        self._sender.failures.raise_any(exc, asyncio.current_task(), is_last_call=True)
 
     @property
     def trouble(self) -> KafkaError | None:
@@ -149,18 +149,18 @@ class Producer(Generic[SentKeyT, SentValueT]):
             sender.open_batches.update_counters()
             if on_delivery is not None:
                 delivery.add_done_callback(on_delivery)
-            if now_ms in sender.without_turn_ms:
-                return delivery
+            needs_turn = False
         else:
             admitted = intake.admit(intake.prepare(topic, key, value, partition, timestamp_ms, headers, on_delivery))
             if not isinstance(admitted, Delivery):
-                return await admitted
-            if not sender.needs_turn and now_ms in sender.without_turn_ms:
-                return admitted
-            delivery = admitted
-        # Yield, so that a tight loop of sends does not starve the sender task.
-        sender.wake()
-        await asyncio.sleep(0)
+                admitted = await admitted
+            delivery, needs_turn = admitted, sender.needs_turn
+        if not delivery._set_sender(task := asyncio.current_task(sender.loop)):
+            sender.on_sender_late(delivery, task)
+        if needs_turn or now_ms not in sender.without_turn_ms:
+            # Yield, so that a tight loop of sends does not starve the sender task.
+            sender.wake()
+            await asyncio.sleep(0)
         return delivery
 
     async def send_and_wait(
@@ -192,12 +192,13 @@ class Producer(Generic[SentKeyT, SentValueT]):
         That includes sends that still wait for metadata or room. Raises ClientError(REQUEST_TIMED_OUT) after
         `timeout_ms`. Without it, max.block.ms and delivery.timeout.ms limit the wait.
 
-        Raises ClientError, once, if records have failed whose results the program has not read, and which have no
-        callback. While the program handles another exception, it raises that one again, with a note, and leaves the
-        failures to the next `flush` or `close`. In a transaction, `commit` raises instead.
+        Raises ClientError if records have failed whose results the program has not read, and which have no callback.
+        Each task or thread gets the failures of its own records, once. Unless it is flushing at that time, the first
+        other caller gets them too. While the program handles another exception, `flush` raises that one again, with a
+        note, and leaves the failures to the next `flush` or `close`. In a transaction, `commit` raises instead.
         """
-        await self._flush_within(timeout_ms)
-        self._sender.failures.raise_any(sys.exception(), is_last_call=False)
+        with self._sender.failures.flushing(asyncio.current_task()):
+            await self._flush_within(timeout_ms)
 
     async def _flush_within(self, timeout_ms: int | None) -> None:
         check_timeout(timeout_ms)
@@ -390,7 +391,7 @@ class Producer(Generic[SentKeyT, SentValueT]):
         take up to five seconds even if `timeout_ms` is shorter.
         """
         await self._close(timeout_ms)
-        self._sender.failures.raise_any(sys.exception(), is_last_call=True)
+        self._sender.failures.raise_any(sys.exception(), asyncio.current_task(), is_last_call=True)
 
     async def _close(self, timeout_ms: int | None) -> None:
         if self._intake.is_closed:

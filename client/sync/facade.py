@@ -121,7 +121,7 @@ class Facade(Generic[Inner_co]):
     def _flush_at_exit(self, timeout_ms: int | None) -> None:
         """Send what must not be lost, as the process ends without `close`. Log what is lost all the same.
 
-        `timeout_ms` is None unless Ctrl-C has ended the program.
+        `timeout_ms` is None unless Ctrl-C or an abrupt exit has ended the program.
         """
 
     def close(self) -> None:
@@ -213,10 +213,14 @@ def _other_threads() -> list[threading.Thread]:
 
 
 def _flush_all(**_signal_arguments: object) -> None:
-    end_s = steady_s() + INTERRUPTED_FLUSH_MS / 1000
-    is_interrupted = is_interrupt(sys.exception() or uncaught_exception())
+    flush_open_clients(INTERRUPTED_FLUSH_MS if is_interrupt(sys.exception() or uncaught_exception()) else None)
+
+
+def flush_open_clients(timeout_ms: int | None) -> None:
+    """Flush the clients of this process, all within `timeout_ms`, or else each within its own limit."""
+    end_s = None if timeout_ms is None else steady_s() + timeout_ms / 1000
     # A client stays open, because an exit handler that runs later may still use it.
     for facade, _ in _open.copy().values():
         if (client := facade()) is not None and client._process_id == os.getpid():
-            client._flush_at_exit(max(round((end_s - steady_s()) * 1000), 1) if is_interrupted else None)
+            client._flush_at_exit(None if end_s is None else max(round((end_s - steady_s()) * 1000), 1))
     relay().flush()

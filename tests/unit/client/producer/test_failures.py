@@ -92,6 +92,35 @@ def test_a_flush_in_an_except_clause_neither_returns_nor_replaces_the_exception(
     run(scenario)
 
 
+def test_each_task_that_flushes_gets_the_failures_of_its_own_records_and_no_others():
+    async def scenario(fake, producer):
+        async def send_and_flush(record_count):
+            for _ in range(record_count):
+                await producer.send("orders", b"x")
+            await producer.flush()
+
+        fake.add_topic("orders")
+        await producer.partitions_for("orders")
+        fake.script(PRODUCE, DENIED)
+        tasks = [asyncio.create_task(send_and_flush(count)) for count in (1, 1, 1, 0)]
+        errors = await asyncio.gather(*tasks, return_exceptions=True)
+        assert [error and "1 record could not be sent" in str(error) for error in errors] == [True] * 3 + [None]
+        await producer.flush()
+
+    run(scenario, linger_ms=60_000)
+
+
+def test_a_failure_is_raised_to_its_sender_also_after_another_task_has_got_it():
+    async def scenario(fake, producer):
+        await send_denied(fake, producer)
+        for flush in (asyncio.create_task(producer.flush()), producer.flush()):
+            with pytest.raises(ClientError, match="1 record could not be sent"):
+                await flush
+        await producer.flush()
+
+    run(scenario, linger_ms=60_000)
+
+
 def test_an_aborted_transaction_leaves_nothing_to_raise():
     async def scenario(fake, producer):
         fake.add_topic("orders")
@@ -108,6 +137,6 @@ def test_an_aborted_transaction_leaves_nothing_to_raise():
 def test_many_failures_are_counted_in_limited_memory():
     failures = UnseenFailures()
     for number in range(10_100):
-        failures.add(Failure(ClientError(ErrorCode.INVALID_RECORD, str(number)), range(2), {0}))
+        failures.add(Failure(ClientError(ErrorCode.INVALID_RECORD, str(number)), range(2), {0}, []))
     assert len(failures._kept) == 10_000
     assert (str(failures.take()), failures.take()) == ("INVALID_RECORD: 10,100 records could not be sent: 0", None)

@@ -242,6 +242,52 @@ def test_every_kind_of_child_flushes_a_producer_that_the_script_creates_on_impor
     assert stored(fake) == [b"process", b"thread", b"pool"]
 
 
+@pytest.mark.parametrize("method", multiprocessing.get_all_start_methods())
+def test_leaving_the_block_of_a_pool_flushes_its_workers(fake, tmp_path, method):
+    program = """
+        producer = sync.Producer(settings)
+        def send(value):
+            producer.send("orders", value)
+        if __name__ == "__main__":
+            with multiprocessing.get_context(sys.argv[2]).Pool(2) as pool:
+                pool.map(send, "abcdef")
+    """
+    (script := tmp_path / "script.py").write_text(PRELUDE + textwrap.dedent(program))
+    subprocess.run([sys.executable, script, fake.bootstrap_servers, method], timeout=120, check=True)
+    assert len(stored(fake)) == 6
+
+
+@pytest.mark.parametrize(
+    ("fault", "exit_code"),
+    [(None, 0), (InjectedFault.SILENCE, FAILED_FLUSH), (refusal(ErrorCode.TOPIC_AUTHORIZATION_FAILED), FAILED_FLUSH)],
+)
+def test_a_forked_job_that_ends_with_os_exit_sends_its_records_or_fails(fake, fault, exit_code):
+    program = """
+        producer = sync.Producer(settings)
+        if not (child := os.fork()):
+            producer.send("orders", b"x")
+            os._exit(0)
+        sys.exit(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
+    """
+    if fault is not None:
+        fake.script(PRODUCE, fault)
+    run(fake, program, exit_codes=[exit_code])
+    assert stored(fake) == [b"x"] or exit_code
+
+
+def test_each_thread_that_flushes_gets_the_failure_of_its_record(fake):
+    program = """
+        from concurrent.futures import ThreadPoolExecutor
+        producer, all_sent = sync.Producer(settings), threading.Barrier(8)
+        def send():
+            producer.send("orders", b"x", partition=0), all_sent.wait(), producer.flush()
+        with ThreadPoolExecutor(8) as pool:
+            print(sum(each.exception() is not None for each in [pool.submit(send) for _ in range(8)]))
+    """
+    fake.script(PRODUCE, refusal(ErrorCode.TOPIC_AUTHORIZATION_FAILED))
+    assert run(fake, program, "import threading").stdout == "8\n"
+
+
 def test_an_interrupt_of_close_says_how_many_records_are_dropped(fake):
     fake.script(PRODUCE, InjectedFault.SILENCE)
     program = """

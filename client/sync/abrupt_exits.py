@@ -1,0 +1,54 @@
+"""Flushes the blocking producers at two ends of a process that run no exit handler, although the program has succeeded.
+
+A runner that forks for each job, such as RQ, ends the child with `os._exit(0)`. Leaving a `with Pool()` block sends
+SIGTERM to the workers, whose last records may still linger. Both would drop records without a word, and Python has no
+hook for either. So this module wraps `os._exit`, and handles SIGTERM in a child of multiprocessing. Both ends are meant
+to be quick, so the flush takes at most five seconds.
+"""
+
+import os
+import signal
+import sys
+from contextlib import suppress
+from functools import cache
+from typing import Final
+
+from client.producer.exit_code import LOST_RECORDS_CODE, has_lost_records
+from client.signals import BeforeDefault
+from client.sync.facade import flush_open_clients
+
+_FLUSH_MS: Final = 5000
+
+
+@cache
+def flush_at_abrupt_exits(process_id: int) -> None:
+    """Install both hooks, once for each process."""
+    exit_now = os._exit
+
+    def flush_and_exit(status: int) -> None:
+        try:
+            if status == 0 and os.getpid() == process_id:
+                _flush()
+                status = LOST_RECORDS_CODE if has_lost_records() else 0
+        finally:
+            exit_now(status)
+
+    os._exit = flush_and_exit  # type: ignore[assignment]
+    if (multiprocessing := sys.modules.get("multiprocessing")) is not None:
+        from multiprocessing.util import register_after_fork
+
+        def handle_sigterm(_: object = None) -> None:
+            if os.getpid() == process_id and signal.getsignal(signal.SIGTERM) is signal.SIG_DFL:
+                # Only the main thread may set a handler.
+                with suppress(ValueError):
+                    signal.signal(signal.SIGTERM, BeforeDefault(_flush))
+
+        if multiprocessing.parent_process() is not None:
+            handle_sigterm()
+        else:
+            # A child that is not forked imports the program before it knows its parent.
+            register_after_fork(_flush, handle_sigterm)
+
+
+def _flush() -> None:
+    flush_open_clients(_FLUSH_MS)
