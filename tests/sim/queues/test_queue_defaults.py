@@ -54,7 +54,7 @@ def test_a_job_from_before_the_group_is_retried_for_seconds_and_then_becomes_a_d
             reader.subscribe("dlq.night-shift")
             (letter,) = await reader.poll(30_000)
         headers = dict(letter.headers)
-        assert (letter.value, headers["__dlq.errors.offset"]) == (None, b"0")
+        assert (letter.value, headers["__dlq.errors.offset"]) == (b"secret" if has_copy else None, b"0")
         assert ("__dlq.errors.exception" in headers) == has_copy
 
     StoryCluster(PROPERTIES | properties).run(story)

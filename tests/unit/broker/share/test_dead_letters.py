@@ -6,14 +6,17 @@ import pytest
 
 from broker.metadata.live_properties import LiveProperties
 from broker.share.dead_letters import DeadLetterWriter
-from broker.share.settings import DeliverySettings
+from broker.share.settings import DeliveryDefaults, DeliverySettings
 from broker.share.window import GivenUp
 from cluster.config.properties import BrokerProperties
 from cluster.errors import ErrorCode
 from cluster.ids import ZERO_UUID
+from cluster.metadata.image import MetadataImage
+from cluster.metadata.records import ResourceType
 from cluster.records.batch import parse_header
 from cluster.records.record import decode_records
 from cluster.seams import Unavailable
+from cluster.security.acls import Acl, AclOperation, AclResourceType, PatternType, Permission
 from cluster.wire.messages.produce import PartitionProduceResponse, ProduceResponse, TopicProduceResponse
 from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
@@ -86,3 +89,30 @@ def test_a_refused_dead_letter_waits_and_those_before_it_are_written(code):
     finished, (problem,) = write(code, refused=4)
     assert not finished
     assert "refuses the dead letter of offset 4" in problem
+
+
+def test_a_dead_letter_has_a_copy_unless_its_topic_is_open_to_everybody():
+    def copies(defaults, protected="jobs", configs=None):
+        acl = Acl(
+            resource_type=AclResourceType.TOPIC,
+            resource_name=protected,
+            pattern_type=PatternType.PREFIXED,
+            principal="User:ann",
+            host="*",
+            operation=AclOperation.READ,
+            permission=Permission.ALLOW,
+        )
+        image = MetadataImage(acls=frozenset({acl}), configs={(ResourceType.GROUP, "workers"): configs or {}})
+        settings = defaults.for_group(image, "workers")
+        assert settings.copies_dead_letters or settings.hides_reasons or configs
+        return settings.copies_dead_letters
+
+    secured = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
+    everyone = {"allow.everyone.if.no.acl.found": "true"}
+    for settings in ({}, secured, everyone):
+        assert copies(DeliveryDefaults(BrokerProperties.of(settings)))
+    permissive = DeliveryDefaults(BrokerProperties.of(secured | everyone))
+    assert not copies(permissive)
+    assert copies(permissive, protected="dlq.")
+    assert not copies(permissive, "dlq.workers", {"errors.deadletterqueue.topic.name": "dlq.open"})
+    assert copies(permissive, configs={"errors.deadletterqueue.copy.record.enable": "true"})
