@@ -1,9 +1,10 @@
 """The jobs of the Helm chart: `python -P -m blumfeld.cli.container.chart_jobs check|finish CLIENT_FILE`
 
 `check` runs before an upgrade. It fails if a setting is invalid, if the upgrade would remove a voter or a broker with
-replicas, if a restart would stop writes, or if it cannot find that out. `finish` runs after it: it adds voters,
-unregisters the brokers that were stopped, and creates topics. The variable WANTED holds the fields of `Wanted` as JSON,
-except the last three, which are in SETTINGS, ALLOW_OUTAGE and UNCHANGED.
+replicas, if a restart would stop writes, or if it cannot find that out. Otherwise it tells the brokers about new
+topics. `finish` runs after the upgrade: it adds voters, unregisters the brokers that were stopped, and creates topics.
+The variable WANTED holds the fields of `Wanted` as JSON, except the last three, which are in SETTINGS, ALLOW_OUTAGE and
+UNCHANGED.
 """
 
 import asyncio
@@ -13,7 +14,8 @@ import signal
 import socket
 import sys
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final
 
@@ -22,13 +24,16 @@ from cli.connection import open_admin
 from cli.container.rollout import restart_objections
 from cli.failures import CommandFailed
 from cli.options import read_client_file
-from client.admin.admin import Admin, NewTopic
+from client.admin.admin import Admin, AlterOperation, ConfigChange, ConfigResource, NewTopic, ResourceType
 from client.admin.health import Health, check_health
 from client.errors import AuthenticationError
 from client.network.metadata import ClusterDescription
 from client.wording import count, join_ids
 from cluster.config.further_brokers import ID_STEP
+from cluster.config.keys import LISTED_TOPICS
+from cluster.config.listed_topics import TopicToCreate, render_listed_topics
 from cluster.config.properties import BrokerProperties
+from cluster.config.share_defaults import DEAD_LETTER_AUTO_CREATE, DEAD_LETTER_PREFIX, with_dead_letter_configs
 from cluster.config.store import URL_KEY, parse_store_url
 from cluster.config.values import ConfigError
 from cluster.errors import ErrorCode, KafkaError
@@ -63,6 +68,13 @@ class Wanted:
         """The brokers and controllers that the upgrade may restart."""
         roles = {"brokers": self.brokers, "controllers": self.controllers}
         return {each for role, ids in roles.items() if role not in self.unchanged for each in ids}
+
+    @property
+    def complete_topics(self) -> list[NewTopic]:
+        """The topics as the brokers would create them."""
+        keys = self.settings.keys() & {DEAD_LETTER_PREFIX, DEAD_LETTER_AUTO_CREATE}
+        properties = BrokerProperties.of({key: self.settings[key] for key in keys})
+        return [replace(it, configs=with_dead_letter_configs(properties, it.name, it.configs)) for it in self.topics]
 
     def surplus(self, hosts: Mapping[int, str]) -> list[int]:
         """Return the brokers that the chart has started and no longer wants, given each broker's advertised host."""
@@ -150,6 +162,25 @@ def _unchecked_objections(wanted: Wanted, namespace: str, error: KafkaError | Co
     ]
 
 
+async def announce_topics(target: Target, topics: Sequence[NewTopic]) -> None:
+    """Tell the running brokers about the new topics, which a client may ask for before `finish` creates them."""
+    try:
+        async with open_admin(target) as admin:
+            existing = {each.name for each in await admin.list_topics()}
+            await _list_topics(admin, [each for each in topics if each.name not in existing])
+    except (KafkaError, ConfigError) as error:
+        # The check has accepted that the cluster is down or not installed yet.
+        print(f"the running brokers, if any, were not told about new topics: {error}")
+
+
+async def _list_topics(admin: Admin, topics: Sequence[NewTopic]) -> None:
+    listed = (TopicToCreate(each.name, each.partitions, each.replication_factor, each.configs) for each in topics)
+    change = ConfigChange(LISTED_TOPICS, None, AlterOperation.DELETE)
+    if topics:
+        change = ConfigChange(LISTED_TOPICS, render_listed_topics(listed))
+    await admin.alter_configs(ConfigResource(ResourceType.BROKER, ""), [change])
+
+
 async def finish(target: Target, wanted: Wanted) -> list[str]:
     """Complete the upgrade and return what has failed for good. The job's deadline limits the retries."""
     while True:
@@ -163,7 +194,11 @@ async def finish(target: Target, wanted: Wanted) -> list[str]:
                     missing -= {each.node_id for each in cluster.fenced}
                 if not missing:
                     await _resize(admin, target, wanted)
-                    return await _create_topics(admin, wanted.topics)
+                    failures = await _create_topics(admin, wanted.complete_topics)
+                    # An entry for a topic that exists has no effect.
+                    with suppress(KafkaError):
+                        await _list_topics(admin, ())
+                    return failures
                 print(f"waiting for brokers {join_ids(sorted(missing))}")
         except (KafkaError, CommandFailed) as error:
             print(f"waiting: {error}")
@@ -221,6 +256,8 @@ def main(step: str, client_file: str) -> int:
     problems = asyncio.run(
         check(target, wanted, os.environ["NAMESPACE"]) if step == "check" else finish(target, wanted)
     )
+    if step == "check" and wanted.topics and not problems:
+        asyncio.run(announce_topics(target, wanted.topics))
     for problem in problems:
         print(f"Error: {problem}", file=sys.stderr)
     return 1 if problems else 0

@@ -61,7 +61,7 @@ auth:
 # A service for each broker pod. Pod N is advertised as host:(port + N).
 external:
   enabled: false
-  # NodePort or LoadBalancer, which need auth.existingSecret; or ClusterIP for `kubectl port-forward`.
+  # NodePort or LoadBalancer, which need `auth` and `tls`; or ClusterIP for `kubectl port-forward`.
   type: NodePort
   # $(POD) is the pod's name. For NodePort the default is the address of the pod's Kubernetes node.
   host: ""
@@ -72,6 +72,13 @@ external:
     # A secret with tls.crt and tls.key for external clients, such as one of an ACME issuer. Otherwise they get the
     # certificate of tls.existingSecret.
     existingSecret: ""
+
+# Only the nodes reach the controllers, and only the release's namespace reaches the brokers, the registry and the REST
+# proxy. This needs a network plug-in that enforces policies.
+networkPolicy:
+  enabled: true
+  # Further clients, as entries of `from`: {namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: shop}}}.
+  clients: []
 
 # Topics to create if they do not exist: {name: orders, partitions: 6, replicas: 3, configs: {retention.ms: 86400000}}.
 topics: []

@@ -8,8 +8,11 @@ def expand(text, variables):
     return re.sub(r"\$\$|\$\(([^)]*)\)", lambda match: variables.get(match[1], match[0]) if match[1] else "$", text)
 
 
-def environment(container, fields, secrets):
-    """Return the container's variables. `fields` has the pod's fields by path, and `secrets` their keys by name."""
+def environment(container, fields, secrets, rendered):
+    """Return the container's variables. `fields` has the pod's fields by path, and `secrets` their keys by name.
+
+    `rendered` has the chart's objects by kind and name.
+    """
     variables = {}
     for source in container.get("envFrom", ()):
         variables |= secrets[source["secretRef"]["name"]]
@@ -17,6 +20,8 @@ def environment(container, fields, secrets):
         source = variable.get("valueFrom", {})
         if "fieldRef" in source:
             value = fields[source["fieldRef"]["fieldPath"]]
+        elif reference := source.get("configMapKeyRef"):
+            value = rendered["ConfigMap", reference["name"]]["data"][reference["key"]]
         elif "secretKeyRef" in source:
             value = secrets[source["secretKeyRef"]["name"]][source["secretKeyRef"]["key"]]
         else:

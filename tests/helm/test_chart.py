@@ -19,6 +19,7 @@ from cli.container.settings import read_container
 from cli.main import main
 from client import VERSION
 from cluster.config.further_brokers import further_brokers
+from cluster.config.listed_topics import TopicToCreate, parse_listed_topics
 from cluster.config.node import node_config
 from cluster.config.properties import BrokerProperties
 from tests.helm.containers import environment, expand, pod_fields
@@ -97,7 +98,7 @@ def start(tmp_path):
 
     def start(rendered, pod):
         (container,) = rendered["StatefulSet", pod.rpartition("-")[0]]["spec"]["template"]["spec"]["containers"]
-        variables = environment(container, pod_fields(pod, "events", "worker", "fd00::1"), SECRETS)
+        variables = environment(container, pod_fields(pod, "events", "worker", "fd00::1"), SECRETS, rendered)
         *shell, script = container["command"]
         for path in ("/dev/shm", "/run/blumfeld"):
             script = script.replace(path, f"{tmp_path}{path}")
@@ -163,6 +164,7 @@ def test_the_chart_passes_lint_and_the_kubernetes_schema_and_renders_the_same_tw
         ({"extraEnv": [{"name": "KAFKA_BLUMFELD_BROKERS", "value": "2"}]}, "set blumfeld.brokers in settings"),
         ({"extraEnv": [{"name": "KAFKA_LISTENERS", "value": "1"}]}, "already sets KAFKA_LISTENERS"),
         ({"external": {"enabled": True}}, "set auth.existingSecret"),
+        ({**AUTH, "external": {"enabled": True}}, "unencrypted; set tls.existingSecret"),
         ({"extraEnv": [{"name": "KAFKA_NODE_ID", "value": "1"}]}, "already sets KAFKA_NODE_ID"),
         ({"external": {"enabled": True, "host": "kafka.example.com:9094"}}, "external.host"),
         ({"external": {"enabled": True, "host": "${POD}.example.com"}}, "external.host"),
@@ -188,7 +190,7 @@ def test_a_list_or_map_that_is_left_blank_is_empty():
 
 @pytest.mark.parametrize("host", ["192.0.2.1", "fd00::2", "localhost", "$(POD).$(NAMESPACE).example.com"])
 def test_the_external_host_may_be_an_address_or_a_name(host):
-    assert render({**AUTH, "external": {"enabled": True, "host": host}})
+    assert render({**AUTH, **TLS, "external": {"enabled": True, "host": host}})
 
 
 @pytest.mark.parametrize("user", ["node", "admin"])
@@ -265,7 +267,7 @@ def test_all_objects_have_the_standard_labels_and_the_selectors_of_the_last_rele
         for field in ("selector", "volumeClaimTemplates") if key[0] != "Job" else ():
             assert rendered[key]["spec"].get(field) == released["spec"].get(field)
     for each in rendered.values():
-        for metadata in (each["metadata"], each["spec"].get("template", each)["metadata"]):
+        for metadata in (each["metadata"], each.get("spec", {}).get("template", each)["metadata"]):
             assert {f"app.kubernetes.io/{name}" for name in ("name", "instance", "component")} < set(metadata["labels"])
 
 
@@ -273,7 +275,7 @@ def test_the_annotations_of_the_jobs_reach_nothing_else():
     jobs = {"annotations": {"owner": "events"}, "podAnnotations": {"inject": "false"}}
     for (kind, _), each in render({"jobs": jobs, "podAnnotations": {"inject": "true"}}).items():
         assert ("owner" in each["metadata"].get("annotations", ())) == (kind == "Job")
-        if template := each["spec"].get("template"):
+        if template := each.get("spec", {}).get("template"):
             assert template["metadata"]["annotations"] == {"inject": "false" if kind == "Job" else "true"}
 
 
@@ -349,7 +351,7 @@ def test_passwords_and_settings_arrive_unchanged(start):
     ("external", "host"), [({}, "fd00::1"), ({"type": "LoadBalancer", "host": "$(POD).test"}, "blumfeld-1.test")]
 )
 def test_each_broker_advertises_the_port_that_its_service_leads_to_it(start, external, host):
-    rendered = render({**AUTH, "external": {"enabled": True, **external}, "settings": {"blumfeld.brokers": 2}})
+    rendered = render({**AUTH, **TLS, "external": {"enabled": True, **external}, "settings": {"blumfeld.brokers": 2}})
     settings, service = start(rendered, "blumfeld-1"), rendered["Service", "blumfeld-1-external"]["spec"]
     ((second, _),) = further_brokers(config(settings), settings)
     listeners = [each.listeners[1] for each in (config(settings), second)]
@@ -363,9 +365,11 @@ def test_placement_and_extra_variables_reach_the_brokers_and_only_nodes_have_the
     rendered = render(EVERYTHING)
     pod = rendered["StatefulSet", "blumfeld"]["spec"]["template"]["spec"]
     assert {key: pod[key] for key in PLACEMENT} == PLACEMENT
-    variables = environment(pod["containers"][0], pod_fields("blumfeld-0", "events", "worker", ""), SECRETS)
+    variables = environment(pod["containers"][0], pod_fields("blumfeld-0", "events", "worker", ""), SECRETS, rendered)
     assert (variables["STORE_KEY"], variables["key"]) == ("hidden", "hidden")
-    templates = {name: each["spec"]["template"] for (_, name), each in rendered.items() if "template" in each["spec"]}
+    templates = {
+        name: each["spec"]["template"] for (_, name), each in rendered.items() if "template" in each.get("spec", ())
+    }
     assert {name: each["metadata"]["labels"]["app"] for name, each in templates.items()} == {n: n for n in templates}
 
 
@@ -405,3 +409,31 @@ def test_only_the_last_job_applies_the_file_and_passes_each_confirmation_as_one_
     # The job repeats this command until it succeeds, so only a missing registry may make it fail.
     waiting = calls[1].replace("blumfeld-registry.n.svc:8081", "127.0.0.1:1").split("|")[3:-1]
     assert "does not respond" in CliRunner().invoke(main, waiting).output
+
+
+def test_the_brokers_know_the_listed_topics_and_a_change_of_the_list_restarts_no_pod(start):
+    configs = {"cleanup.policy": "compact,delete", "retention.bytes": 1 << 30}
+    rendered = render({"topics": [{"name": "customers", "partitions": 6, "configs": configs}]})
+    assert parse_listed_topics(start(rendered, "blumfeld-0")["blumfeld.listed.topics"]) == {
+        "customers": TopicToCreate("customers", 6, -1, {key: str(value) for key, value in configs.items()})
+    }
+    assert rendered["StatefulSet", "blumfeld"] == render({})["StatefulSet", "blumfeld"]
+
+
+def test_the_network_policies_open_only_the_external_ports_to_everybody():
+    shop = {"namespaceSelector": {"matchLabels": {"team": "shop"}}}
+    rendered = render({**EVERYTHING, "networkPolicy": {"clients": [shop]}})
+    rules = {name: each["spec"]["ingress"] for (kind, name), each in rendered.items() if kind == "NetworkPolicy"}
+    assert set(rules) == {"blumfeld", "blumfeld-controller", "blumfeld-registry", "blumfeld-rest-proxy"}
+    assert all({("StatefulSet", name), ("Deployment", name)} & rendered.keys() for name in rules)
+    sources = {port["port"]: rule.get("from") for rule in rules["blumfeld"] for port in rule.get("ports", ())}
+    clients = [{"podSelector": {}}, shop]
+    assert sources == {
+        9092: clients,
+        9102: clients,
+        9094: None,
+        9104: None,
+        9404: [*clients, {"namespaceSelector": {}}],
+    }
+    assert [rule.get("ports") for rule in rules["blumfeld-controller"]] == [None, [{"port": 9404}]]
+    assert "NetworkPolicy" not in {kind for kind, _ in render({"networkPolicy": {"enabled": False}})}

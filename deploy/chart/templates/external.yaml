@@ -3,6 +3,9 @@
 {{- if and (ne $external.type "ClusterIP") (not .Values.auth.existingSecret) }}
 {{- fail "external: anyone who reaches the service could read and delete everything; set auth.existingSecret, or external.type=ClusterIP" }}
 {{- end }}
+{{- if and (ne $external.type "ClusterIP") (not .Values.tls.existingSecret) }}
+{{- fail "external: passwords and records would leave the cluster unencrypted; set tls.existingSecret, or external.type=ClusterIP" }}
+{{- end }}
 {{- range $index := until (int .Values.brokers.count) }}
 {{- $pod := printf "%s-%d" (include "blumfeld.name" $) $index }}
 ---

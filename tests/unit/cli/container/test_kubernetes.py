@@ -40,6 +40,9 @@ def environment(index: int) -> dict[str, str]:
         if "value" in variable:
             # Only variables that come earlier in the list are expanded.
             values[variable["name"]] = re.sub(r"\$\((\w+)\)", lambda match: values[match[1]], variable["value"])
+        elif reference := variable["valueFrom"].get("configMapKeyRef"):
+            assert reference["name"] == DOCUMENTS["ConfigMap"]["metadata"]["name"]
+            values[variable["name"]] = DOCUMENTS["ConfigMap"]["data"][reference["key"]]
         else:
             values[variable["name"]] = fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]
     return values
@@ -89,3 +92,11 @@ def test_a_cold_start_does_not_wait_for_readiness():
     assert CONTAINER["readinessProbe"]["exec"]["command"] == ["blumfeld-health"]
     assert STATEFUL_SET["spec"]["podManagementPolicy"] == "Parallel"
     assert DOCUMENTS["Service"]["spec"]["publishNotReadyAddresses"]
+
+
+def test_only_the_nodes_reach_the_controllers_and_only_the_namespace_reaches_the_brokers() -> None:
+    policy, labels = DOCUMENTS["NetworkPolicy"]["spec"], POD["metadata"]["labels"]
+    assert policy["podSelector"] == {"matchLabels": {"app": labels["app"]}}
+    of_nodes, of_clients = policy["ingress"]
+    assert of_nodes["from"][0]["podSelector"]["matchExpressions"][0]["values"] == ["blumfeld", "blumfeld-controller"]
+    assert of_clients == {"from": [{"podSelector": {}}], "ports": [{"port": 9092}]}
