@@ -54,6 +54,7 @@ class ServiceParts:
         )
         replicas.on_replica_opened.append(coordinators.find_leaderships)
         replication.on_image += [coordinators.on_image, lambda image: process.client_quotas.follow(image.client_quotas)]
+        replication.on_image.append(connections.on_image)
         coordinator_apis = ApiTable(coordinators.handlers)
         self.offset_reports = OffsetReports(
             net=process.net, broker_id=config.node_id, replicas=replicas, coordinator_apis=coordinator_apis

@@ -246,6 +246,10 @@ class ClientConnection(asyncio.BufferedProtocol):
         self._login.admit(principal)
         self._header = None
 
+    @property
+    def login(self) -> ConnectionLogin | None:
+        return self._login.session
+
     def finish(self) -> None:
         """Stop reading requests, and close once those in flight have their responses."""
         if not self._closing:

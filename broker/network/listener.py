@@ -22,6 +22,7 @@ from broker.requests.registry import ApiTable
 from cluster.config.node import BoundListener
 from cluster.diagnostics.rate_limited_log import RateLimitedLog
 from cluster.ids import Endpoint
+from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import Listener
 from cluster.net.loopback import stop_pacing_on_loopback
 from cluster.seams import Clock, Spawner, Timer
@@ -73,12 +74,22 @@ class Connections:
         self.outbox = Outbox()
         self._sweep_ms = min(max(limits.max_idle_ms // 4, _SWEEP_MS_MIN), _SWEEP_MS_MAX)
         self._timer: Timer | None = None
+        #: The SCRAM credentials of the last image.
+        self._credentials: object = None
 
     def __len__(self) -> int:
         return len(self._open)
 
     def count_on(self, listener: str) -> int:
         return sum(source.listener == listener for source in self._open.values())
+
+    def on_image(self, image: MetadataImage) -> None:
+        """Close the connections of deleted users."""
+        if image.scram_credentials is not self._credentials:
+            self._credentials = image.scram_credentials
+            for connection in tuple(self._open):
+                if connection.login is not None:
+                    connection.login.on_credentials(image.scram_credentials)
 
     def start(self) -> None:
         """Start the periodic check for idle connections."""

@@ -3,13 +3,14 @@
 `sasl_session` runs the login itself.
 """
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from typing import Any, Final, Protocol
 
 from broker.network.limits import ConnectionLimits
 from broker.requests.registry import ApiTable, Route
 from broker.requests.responses import DeferredResponse, RawToken, SaslHandler
 from cluster.security.principals import ANONYMOUS
+from cluster.security.scram import ScramMechanism
 from cluster.wire.messages.api_versions import API_VERSIONS
 from cluster.wire.messages.sasl import SASL_AUTHENTICATE, SASL_HANDSHAKE
 
@@ -24,6 +25,10 @@ class ConnectionLogin(SaslHandler, Protocol):
     takes_raw_tokens: bool
 
     def on_raw_token(self, token: bytes) -> RawToken | DeferredResponse[Any]: ...
+
+    def on_credentials(self, credentials: Container[tuple[str, ScramMechanism]]) -> None:
+        """Called when the cluster's users have changed."""
+        ...
 
     def on_close(self) -> None:
         """Called when the connection has closed."""

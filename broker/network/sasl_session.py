@@ -3,7 +3,7 @@
 Failures are reported after a delay, addresses with many failures back off, a login has a timeout, and sessions expire.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Container, Mapping
 from typing import Any, Final, Protocol
 
 from broker.network.limits import ConnectionLimits
@@ -14,6 +14,7 @@ from cluster.diagnostics.denials import publish_denial
 from cluster.errors import ErrorCode
 from cluster.seams import Clock, Timer
 from cluster.security.connection_denials import ConnectionDenial
+from cluster.security.scram import ScramMechanism
 from cluster.wire.messages.api_versions import ApiVersionsResponse
 from cluster.wire.messages.sasl import SaslAuthenticateResponse, SaslHandshakeResponse
 
@@ -82,6 +83,12 @@ class SaslSession:
         connection.require_login(reason, self, authenticator.limits)
         #: The login timeout at first, and then the expiry of the session.
         self._timer: Timer | None = authenticator.clock.call_later_ms(LOGIN_MS_MAX, self._on_login_timeout)
+
+    def on_credentials(self, credentials: Container[tuple[str, ScramMechanism]]) -> None:
+        """Differs from Kafka, where a deleted user keeps its connections. A new password closes none."""
+        if (used := self._login.scram_credential) is not None and used not in credentials:
+            self._connection.warn(f"connection closed: user {used[0]!r} was deleted")
+            self._connection.abort()
 
     def on_close(self) -> None:
         if self._timer is not None:

@@ -15,6 +15,7 @@ from typing import Final, Protocol, TypeAlias
 from cluster.errors import ErrorCode
 from cluster.security.connection_denials import AuthenticationCause
 from cluster.security.principals import user
+from cluster.security.scram import ScramMechanism
 from cluster.structures.value_class import value_class
 
 #: Kafka's error message for invalid credentials. The name of the mechanism is appended.
@@ -119,6 +120,12 @@ class Login:
     def is_idle(self) -> bool:
         """Whether the client is authenticated and no re-authentication is in progress."""
         return self.principal is not None and self._exchange is None
+
+    @property
+    def scram_credential(self) -> tuple[str, ScramMechanism] | None:
+        """The user and the mechanism of the stored credential with which the client has authenticated, if any."""
+        mechanism = next((each for each in ScramMechanism if each.sasl_name == self._authenticated_with), None)
+        return None if mechanism is None or not self.principal else (self.principal.removeprefix(user("")), mechanism)
 
     def on_api_versions(self) -> LoginFailure | None:
         """Return the failure if ApiVersions is not allowed now."""

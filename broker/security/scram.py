@@ -122,7 +122,8 @@ class ScramExchange:
         client_key = bytes(a ^ b for a, b in zip(proof, signature, strict=True))
         stored_key = hashlib.new(self._mechanism.hash_name, client_key).digest()
         is_correct = hmac.compare_digest(stored_key, credential.stored_key)
-        if not self._exists:
+        # The user may have been deleted since the first message.
+        if not self._exists or self._credentials.scram_credential(self._user_name, self._mechanism) is None:
             return unknown_user(self._failure_message)
         if not is_correct:
             return wrong_password(self._failure_message, self._user_name)

@@ -74,7 +74,7 @@ def acl() -> None:
 @format_option("table", "json", "kafka")
 @target_options
 def add(style: str, target: Target, **options: Any) -> None:
-    """Add entries. Without --operation, --producer or --consumer they cover all operations.
+    """Add entries. They need --operation, --producer or --consumer.
 
     \b
       blumfeld acl add --allow-principal alice --producer --topic orders
@@ -89,6 +89,11 @@ def add(style: str, target: Target, **options: Any) -> None:
         entries = new_entries(run.rules(**options))
     except RuleError as error:
         raise click.UsageError(str(error)) from None
+    if not (options["operations"] or options["producer"] or options["consumer"]):
+        # Differs from Kafka, where a forgotten option grants everything.
+        raise click.UsageError(
+            "specify what the entries cover: --producer, --consumer, --operation read or --operation all"
+        )
     failures.run(run.add(target, entries, style))
 
 

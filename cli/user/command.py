@@ -85,9 +85,9 @@ def list_users(style: str, target: Target) -> None:
 @click.argument("names", nargs=-1, required=True, metavar="NAME...")
 @target_options
 def delete(names: tuple[str, ...], target: Target) -> None:
-    """Delete users, so that they can no longer authenticate.
+    """Delete users, and close their connections.
 
-    Their open connections keep working, and their ACL entries and quotas are kept.
+    Their ACL entries and quotas are kept. Apache Kafka does not close the connections.
 
     \b
       blumfeld user delete alice bob

@@ -38,6 +38,8 @@ def describe_ports(config: NodeConfig) -> Iterator[str]:
     if config.controller_bind is not None:
         link = config.controller_link
         protection = f"unprotected: {_anyone(config.controller_bind.host)} may act as a node and change the cluster"
+        if config.has_private_controller:
+            protection = "not encrypted; on Linux, only this node's account and root may connect"
         protection = protection if link.protocol == "PLAINTEXT" else _node_security(link)
         yield f"controller at {config.controller_bind}: {protection}"
     if config.metrics_bind is not None:

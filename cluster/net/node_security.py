@@ -56,8 +56,8 @@ class NodeSecurity(Protocol):
         """Return the credentials for `peer`, or None if it requires none."""
         ...
 
-    def caller(self, host: str, tls: asyncio.BaseTransport | None) -> Caller:
-        """Create the state for a new connection from `host`. `tls` is its transport if it is encrypted."""
+    def caller(self, host: str, transport: asyncio.BaseTransport, *, is_tls: bool) -> Caller:
+        """Create the state for a new connection from `host`."""
         ...
 
     async def accept_tls(self, connection: socket.socket, connect: Connect, warn: Callable[[str], None]) -> bool:
@@ -75,7 +75,7 @@ class NoSecurity:
     def credentials(self, peer: Endpoint) -> Credentials | None:
         return None
 
-    def caller(self, host: str, tls: asyncio.BaseTransport | None) -> Caller:
+    def caller(self, host: str, transport: asyncio.BaseTransport, *, is_tls: bool) -> Caller:
         return self
 
     async def accept_tls(self, connection: socket.socket, connect: Connect, warn: Callable[[str], None]) -> bool:

@@ -37,6 +37,11 @@ class NodeSasl:
         self._backoff = LoginBackoff(self._failure_delay_ms)
         self._scram = None if login.mechanism == PLAIN else _Scram(login, properties)
 
+    def is_stored(self, image: MetadataImage, principal: str) -> bool:
+        """Return whether the metadata has the credential with which `principal` logs in on this link."""
+        name = principal.removeprefix(user(""))
+        return self._scram is not None and (name, self._scram.mechanism) in image.scram_credentials
+
     async def log_in(self, stream: Stream) -> None:
         """Log in to another node. Raises LoginFailed and StreamBroken."""
         login = self._login
@@ -95,7 +100,7 @@ class _Scram:
 
     def __init__(self, login: NodeLogin, properties: BrokerProperties) -> None:
         self._login = login
-        self._mechanism = mechanism = next(each for each in ScramMechanism if each.sasl_name == login.mechanism)
+        self.mechanism = mechanism = next(each for each in ScramMechanism if each.sasl_name == login.mechanism)
         self._passwords = mechanisms.SaltedPasswords(mechanism, login.password)
         self._decoy_key = secrets.token_bytes(_SALT_SIZE)
         initial_users = parse_initial_users(
@@ -110,12 +115,12 @@ class _Scram:
         }
 
     def client(self) -> mechanisms.ScramExchange:
-        return mechanisms.ScramExchange(self._mechanism, self._login.username, self._passwords, _nonce())
+        return mechanisms.ScramExchange(self.mechanism, self._login.username, self._passwords, _nonce())
 
     def server(self, image: MetadataImage, prefers_own_password: bool) -> scram.ScramExchange:
         users = self._configured if not image.cluster_id else self._own_user()
         known = _KnownUsers(image, users, self._decoy_key, self._login.username if prefers_own_password else None)
-        return scram.ScramExchange(self._mechanism, known, _nonce)
+        return scram.ScramExchange(self.mechanism, known, _nonce)
 
     def _own_user(self) -> dict[str, ScramCredential]:
         return {self._login.username: self._configured[self._login.username]}

@@ -86,4 +86,4 @@ def test_on_a_phone_entries_and_quotas_can_be_removed_and_a_deletion_names_open_
         assert box["x"] + box["width"] <= 360
     page.get_by_role("link", name="Users").click()
     page.locator("tr", has_text="bob").get_by_role("button", name="Delete").click()
-    expect(dialog(page)).to_contain_text("open connections keep working")
+    expect(dialog(page)).to_contain_text("closes its connections")

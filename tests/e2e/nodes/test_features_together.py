@@ -90,7 +90,9 @@ class Lab:
             self.run("user create app --password appappapp")
             self.config = self.admin_config | {"sasl.username": "app", "sasl.password": "appappapp"}
         if "acls" in self.features:
-            self.run("acl add --allow-principal app --topic orders --group '*' --transactional-id writer")
+            self.run(
+                "acl add --allow-principal app --operation all --topic orders --group '*' --transactional-id writer"
+            )
         if "quotas" in self.features:
             self.run("quota set producer_byte_rate=1M consumer_byte_rate=1M request_percentage=500 --user-defaults")
         if "share" in self.features:

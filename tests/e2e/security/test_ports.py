@@ -116,7 +116,7 @@ def test_a_single_node_without_inter_broker_credentials_serves_no_peers_on_its_l
         controller = cluster.node(1).port + CONTROLLER_PORT_OFFSET
         served = asyncio.run(served_without_credentials(port for _, port in listening_ports(cluster.node(1))))
         assert {port for port, *_ in served} == {controller}
-        assert f"controller at {HOST}:{controller}: unprotected: anyone on this machine" in cluster.logs()
+        assert f"controller at {HOST}:{controller}: not encrypted; on Linux, only this node's account" in cluster.logs()
 
 
 def test_a_follower_that_cannot_reach_its_leader_logs_the_address_and_the_cause(tmp_path):

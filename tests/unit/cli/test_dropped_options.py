@@ -94,10 +94,10 @@ def test_acl_remove_keeps_the_prefixed_entries_of_a_named_topic(fake, run):
 @pytest.mark.parametrize(
     "arguments",
     [
-        ("acl", "add", "--deny-principal", "bob ", "--topic", "orders"),
-        ("acl", "add", "--deny-principal", "User:", "--topic", "orders"),
-        ("acl", "add", "--deny-principal", "bob", "--topic", "orders, payments"),
-        ("acl", "add", "--deny-principal", "bob", "--group", " billing"),
+        ("acl", "add", "--operation", "all", "--deny-principal", "bob ", "--topic", "orders"),
+        ("acl", "add", "--operation", "all", "--deny-principal", "User:", "--topic", "orders"),
+        ("acl", "add", "--operation", "all", "--deny-principal", "bob", "--topic", "orders, payments"),
+        ("acl", "add", "--operation", "all", "--deny-principal", "bob", "--group", " billing"),
         ("quota", "set", "producer_byte_rate=1M", "--user", "User:bob"),
         ("user", "create", "bob ", "--password", "secret"),
         ("user", "create", " ", "--password", "secret"),

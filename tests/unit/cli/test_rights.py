@@ -68,7 +68,9 @@ def test_user_names_are_escaped_in_output_and_quoted_in_suggested_commands(run: 
     name = "eve; reboot\nroot"
     output = run("user", "create", name, given="a").output
     output += run("user", "list", "--format", "kafka").output
-    output += run("acl", "add", "--allow-principal", name, "--topic", "orders", "--format", "kafka").output
+    output += run(
+        "acl", "add", "--allow-principal", name, "--producer", "--topic", "orders", "--format", "kafka"
+    ).output
     output += run("quota", "set", "producer_byte_rate=1", "--user", name).output
     gone = run("user", "delete", name, name)
     assert "\nroot" not in output + gone.stdout + gone.stderr
@@ -85,7 +87,7 @@ def test_users_are_listed_and_deleted(run: Run, fake: FakeCluster) -> None:
     assert run("user", "list", "--format", "kafka").output == "alice\nbob\n"
     listed = json.loads(run("user", "list", "--format", "json").output)
     assert listed[1] == {"user": "bob", "credentials": [{"mechanism": "SCRAM-SHA-512", "iterations": 4096}]}
-    run("acl", "add", "--allow-principal", "alice", "--topic", "orders")
+    run("acl", "add", "--allow-principal", "alice", "--operation", "all", "--topic", "orders")
     gone = run("user", "delete", "alice", "eve")
     assert gone.exit_code == 3
     assert gone.stdout == "deleted user alice\n"
@@ -117,7 +119,7 @@ PREFIXED = {"pattern_type": PatternType.PREFIXED}
 
 #: The ACLs that kafka-acls.sh creates for the same options, except where a comment notes a difference.
 ADDED = [
-    ("--allow-principal User:alice --topic orders", {entry(AclOperation.ALL)}),
+    ("--allow-principal User:alice --operation all --topic orders", {entry(AclOperation.ALL)}),
     ("--allow-principal alice --topic orders --operation Read", {entry(AclOperation.READ)}),
     (
         "--allow-principal alice --producer --topic orders --transactional-id tx",
@@ -185,6 +187,7 @@ def test_added_acls_match_kafka_acls_and_are_removed_by_the_same_options(
     [
         ("--topic orders", "specify a principal, such as --allow-principal alice"),
         ("--allow-principal alice", "specify a resource"),
+        ("--allow-principal alice --topic orders", "--producer, --consumer, --operation read or --operation all"),
         (
             "--allow-principal alice --topic orders --operation reed",
             "'reed' is not an operation: choose from all, read",

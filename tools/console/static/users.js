@@ -77,7 +77,7 @@ export function usersTab({ show, guard, signal }) {
 
   function remove(name) {
     const consequence =
-      "The user can no longer authenticate, but its open connections keep working: to stop them, add a deny entry. Its ACLs and quotas are kept.";
+      "The user can no longer authenticate, and Blumfeld closes its connections; on Apache Kafka they keep working. Its ACLs and quotas are kept.";
     confirmByName("Delete", name, consequence, async () => {
       const { has_acls: hasAcls } = await post("user/delete", { name });
       toast(`Deleted ${name}${hasAcls ? ". Its ACLs remain, and would apply to a new user with this name" : ""}`);
