@@ -11,6 +11,8 @@ def _keys(copy: Copy) -> tuple[str, ...]:
 
 
 ALWAYS_SET: Final = _keys(Copy.ALWAYS)
+#: A restored topic keeps these, also if they were built-in defaults of its source.
+RETENTION: Final = ("retention.ms", "retention.bytes")
 KEPT_EQUAL: Final = _keys(Copy.IF_DIFFERENT)
 DURABILITY: Final = _keys(Copy.IF_LESS_SAFE)
 #: The other keys of `DURABILITY` have their defaults in the metadata.

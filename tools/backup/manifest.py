@@ -93,7 +93,7 @@ class Manifest:
     #: Whether the cluster had a replay ledger that is left out, or that is older than the other topics.
     #: None in the backups of releases before 0.10.0.
     lacks_replays: bool | None = False
-    #: The topic configs whose defaults come from the brokers' files, which the metadata lacks.
+    #: The topic configs whose defaults the metadata lacks: those of the brokers' files, and the built-in retention.
     file_defaults: Mapping[str, str] = field(default_factory=dict)
 
     @property

@@ -144,13 +144,13 @@ def test_an_added_node_has_its_own_registry_port_and_up_replaces_a_leftover_regi
         blumfeld("down")
 
 
-def test_a_restored_registry_goes_on_with_the_next_id(tmp_path):
+def test_a_restored_registry_uses_no_id_that_its_source_may_have_given_out_since(tmp_path):
     with local_cluster(1) as old, local_cluster(1) as new:
         assert call(f"{old.schema_registry_url}/subjects/s/versions", "POST", schema='"int"') == {"id": 1}
         for verb, cluster in (("backup", old), ("restore", new)):
             command = [sys.executable, "-m", "blumfeld", verb, tmp_path / "backup", "-b", cluster.bootstrap_servers]
             subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
-        assert call(f"{new.schema_registry_url}/subjects/s/versions", "POST", schema='"long"') == {"id": 2}
+        assert call(f"{new.schema_registry_url}/subjects/s/versions", "POST", schema='"long"') == {"id": 2001}
         assert call(f"{new.schema_registry_url}/schemas/ids/1") == {"schema": '"int"'}
 
 
