@@ -139,13 +139,19 @@ def show(data: Path) -> None:
 @click.option("--node", "node_id", type=int, required=True, help="The node.id of the node that owns TO.")
 def metadata(source: Path, target: Path, node_id: int) -> None:
     """Copy the metadata in the data directory FROM to the data directory TO of a node that lost its own."""
+    from node.salvage.ownership import keeping_owner, make_data_directory
     from node.salvage.recovery import copy_metadata, stopped_node
 
     with _reporting_errors():
         if not target.parent.is_dir():
             click.echo(f"warning: {target.parent} did not exist -> check that {target} is the node's log.dir", err=True)
-        target.mkdir(parents=True, exist_ok=True)
-        with stopped_node(source) as source_disk, stopped_node(target) as target_disk:
+        make_data_directory(target, like=source)
+        with (
+            keeping_owner(source),
+            keeping_owner(target),
+            stopped_node(source) as source_disk,
+            stopped_node(target) as target_disk,
+        ):
             for name in copy_metadata(source_disk, target_disk, node_id):
                 click.echo(f"kept as  {name}")
     click.echo(f"node {node_id} now has the metadata of {source}; start both nodes and any others")
@@ -156,9 +162,10 @@ def metadata(source: Path, target: Path, node_id: int) -> None:
 @click.argument("data", type=DIRECTORY)
 def aside(data: Path) -> None:
     """Reset a node so that it starts as new. Its logs and metadata are renamed and kept."""
+    from node.salvage.ownership import keeping_owner
     from node.salvage.recovery import reset_node, stopped_node
 
-    with _reporting_errors(), stopped_node(data) as disk:
+    with _reporting_errors(), keeping_owner(data), stopped_node(data) as disk:
         renamed = reset_node(disk)
     for name in renamed:
         click.echo(f"kept as  {name}")
