@@ -90,7 +90,7 @@ class ReplicaDefaults:
         # An upgraded cluster has not followed such files so far.
         files_ask_for_more = any(each not in (None, "1") for each in values)
         must_raise = (
-            len(image.brokers) >= SAFE_REPLICA_COUNT
+            image.default_replica_count >= SAFE_REPLICA_COUNT
             and image.cluster_value(MIN_INSYNC_REPLICAS) == "1"
             and not self._is_set_for_controllers(image)
             and (files_ask_for_more or not any(values))

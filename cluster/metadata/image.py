@@ -245,7 +245,22 @@ class MetadataImage:
     @property
     def default_replica_count(self) -> int:
         """The replication factor of a new topic if nobody has chosen one. Brokers that are down count too."""
-        return min(max(len(self.brokers), 1), SAFE_REPLICA_COUNT)
+        count = sum(not self._is_replaced(each) for each in self.brokers.values())
+        return min(max(count, 1), SAFE_REPLICA_COUNT)
+
+    def _is_replaced(self, broker: BrokerImage) -> bool:
+        """Return whether a broker with another id has taken the place of this one, which is then not merely down.
+
+        That broker has its address, or it is the only one in service and this one had no volume.
+        """
+        if not broker.fenced:
+            return False
+        later = [each for each in self.brokers.values() if each.broker_epoch > broker.broker_epoch]
+        if any(each.node_endpoint == broker.node_endpoint for each in later):
+            return True
+        in_service = [each for each in self.brokers.values() if not each.fenced]
+        is_ephemeral = broker.setup is not None and broker.setup.is_ephemeral
+        return is_ephemeral and len(in_service) == 1 and in_service[0].broker_epoch > broker.broker_epoch
 
     def cluster_value(self, key: str) -> str:
         """Return a value of the cluster-wide dynamic config, or an empty string."""

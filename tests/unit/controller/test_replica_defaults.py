@@ -4,12 +4,13 @@ from dataclasses import replace
 
 import pytest
 
+from cluster.ids import Endpoint
 from cluster.metadata.cluster_state import MIN_ISR_SOURCE
 from cluster.metadata.commands import CreateTopics, NewTopic
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import BrokerSetup, FileDefault, ResourceType
 from controller.replica_defaults import BROKERS_WAIT_MS, LONE_CONTROLLER_WAIT_MS, ReplicaDefaults
-from tests.unit.broker.api.rig import cluster_image, partition_image
+from tests.unit.broker.api.rig import broker_image, cluster_image, partition_image
 from tools.target import Target
 
 MIN_ISR = "min.insync.replicas"
@@ -76,3 +77,22 @@ def test_a_topic_waits_only_while_more_brokers_may_be_starting(has_broker, contr
     rules.on_starting(0)
     assert rules.must_wait(image, DEFAULT_TOPIC, controllers, wait_ms - 1) == bool(wait_ms)
     assert not rules.must_wait(image, DEFAULT_TOPIC, controllers, wait_ms)
+
+
+@pytest.mark.parametrize(
+    ("fenced", "is_ephemeral", "shares_address", "expected"),
+    [((1, 2), False, True, 1), ((1, 2), True, False, 1), ((1, 2), False, False, 3), ((1,), True, False, 3)],
+)
+def test_a_broker_that_is_down_counts_as_a_replica_unless_it_was_replaced(
+    fenced, is_ephemeral, shares_address, expected
+):
+    brokers = {
+        number: replace(
+            broker_image(number, fenced=number in fenced),
+            broker_epoch=number,
+            node_endpoint=Endpoint("host" if shares_address else f"host-{number}", 9092),
+            setup=BrokerSetup(is_ephemeral=is_ephemeral),
+        )
+        for number in (1, 2, 3)
+    }
+    assert defaults().replication_factor(MetadataImage(brokers=brokers)) == expected
