@@ -21,6 +21,8 @@ _MET_BY_DEFAULT: Final = re.compile(
     r"(insync\.replicas|min\.isr|replication\.factor)=1$|unclean.*=false$", re.IGNORECASE
 )
 _PROTECTING_KEYS: Final = tuple(name for name in BROKER_KEYS if _PROTECTS.search(name))
+#: The units in which keys end, each with another spelling.
+_UNITS: Final = {"ms": "millis", "minutes": "minute", "hours": "hour", "bytes": "byte", "messages": "message"}
 #: How similar two names must be for a typing error. Kafka's own keys share long prefixes, so those need more.
 _SIMILARITY_MIN: Final = 0.88
 _SIMILARITY_OF_IGNORED_MIN: Final = 0.95
@@ -38,6 +40,10 @@ def check_spelling(name: str, subject: str, *, startup_value: str = "") -> None:
     if _MET_BY_DEFAULT.search(f"{meant}={startup_value.strip()}"):
         return
     right = name.removesuffix(rest) + meant
+    prefix, _, unit = meant.rpartition(".")
+    if unit in _UNITS and re.split(r"[._-]", rest.lower())[-1] not in (unit, _UNITS[unit]):
+        # Renaming the key would change what its value means, such as 30 days to 30 ms.
+        right = f"a key that `blumfeld config keys {prefix}` lists, with the value converted to that key's unit"
     if scoped and rest.endswith(f".{meant}"):
         # The key is spelt right, but a variable has turned an underscore of the listener's name into a dot.
         if startup_value and meant == "sasl.enabled.mechanisms":

@@ -14,7 +14,6 @@ from node.runtime.settings import merge_settings
 @pytest.mark.parametrize(
     ("name", "meant"),
     [
-        ("log.retention.days", "log.retention."),
         ("log.retention.hour", "log.retention.hours"),
         ("retention.ms", "log.retention.ms"),
         ("retention.hours", "log.retention.hours"),
@@ -54,7 +53,7 @@ def test_a_near_miss_that_asks_for_no_more_than_the_default_gives_only_warns(nam
 
 
 def test_a_near_miss_of_a_retention_key_is_refused_with_the_value_1_too():
-    with pytest.raises(ConfigError, match=r"use log\.retention"):
+    with pytest.raises(ConfigError, match="would have no effect"):
         BrokerProperties.of({"log.retention.days": "1"})
 
 
@@ -112,3 +111,13 @@ def test_the_mechanisms_of_a_listener_whose_underscore_is_not_doubled_only_warn(
 def test_a_refusal_names_the_listener_whose_underscore_is_not_doubled():
     with pytest.raises(ConfigError, match=r"use listener\.name\.out_tls\.ssl\.client\.auth \(.* __"):
         read_environment({"KAFKA_LISTENER_NAME_OUT_TLS_SSL_CLIENT_AUTH": "required"})
+
+
+@pytest.mark.parametrize(
+    "name",
+    ["log.retention.days", "log.retention.size", "log.retention.mbytes", "log.retention", "offsets.retention.ms"],
+)
+def test_the_advice_names_no_key_with_another_unit(name):
+    with pytest.raises(ConfigError, match="with the value converted to that key's unit") as caught:
+        BrokerProperties.of({name: "30"})
+    assert not [key for key in BROKER_KEYS if key in str(caught.value)]
