@@ -12,6 +12,7 @@ from cluster.config.store import URL_KEY
 from cluster.config.values import ConfigError
 from cluster.host.stores import open_bucket
 from cluster.seams import StoreError
+from node.runtime.retention_note import retention_notes
 from node.runtime.serving import Settings, check_distinct, check_new_controller
 
 
@@ -39,6 +40,7 @@ def check_settings(settings: Settings) -> tuple[list[str], list[str]]:
     return [], [
         *(line for each in (config, *further) for line in _description(each)),
         *(f"warning: {text}" for text in (*settings.warnings, *config.properties.warnings, *problems)),
+        *(f"note: {text}" for text in retention_notes(config)),
     ]
 
 

@@ -94,6 +94,7 @@ def run_node(
     from node.monitoring.channel import Channel
     from node.runtime.broker_directories import find_brokers, with_directories
     from node.runtime.directory_locks import DirectoryLocks
+    from node.runtime.retention_note import retention_notes
     from node.runtime.roles import run_child
     from node.runtime.supervisor import Main, Role, Supervisor
 
@@ -107,6 +108,8 @@ def run_node(
         log.info("%s", line)
     for warning in config.properties.warnings:
         log.warning("%s", warning)
+    for note in retention_notes(config):
+        log.info("%s", note)
     check_distinct(config, [each for each, _ in further_brokers(config, values)])
     check_new_controller(config)
     check_exposed_listeners(config)

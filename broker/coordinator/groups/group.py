@@ -57,8 +57,8 @@ class GroupConfig:
     groups_max: int = 20_000
     offsets_max: int = 500_000
     #: The numbers of empty groups, and of their offsets, above which such a partition evicts the longest idle groups.
-    empty_groups_max: int = 2000
-    empty_group_offsets_max: int = 50_000
+    empty_groups_max: int = 1000
+    empty_group_offsets_max: int = 20_000
 
 
 @dataclass(slots=True)

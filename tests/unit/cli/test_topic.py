@@ -28,6 +28,7 @@ def test_create_defaults_to_three_partitions_and_replicas_and_prints_the_guarant
     assert result.stdout.splitlines() == [
         f"created orders  id={identity}  partitions=3 rf=3 min.insync.replicas=2 (from rf) flush=os",
         "guarantee  acks=all survives the loss of 1 disk; see: blumfeld topic describe orders",
+        "retention  unknown",
         "P  LEADER  REPLICAS  ISR",
         "0  n1      1,2,3     1,2,3",
         "1  n2      2,3,1     2,3,1",
@@ -120,6 +121,7 @@ def test_describe_shows_the_guarantee_configs_and_offsets(fake: FakeCluster, run
     assert lines[1].startswith("guarantee  acks=all survives the loss of 1 disk;")
     assert lines[1].endswith("Records are flushed before they are acknowledged, and survive power loss.")
     assert lines[2:] == [
+        "retention  unknown",
         "config  retention.ms=60000",
         "P  LEADER  EPOCH  REPLICAS  ISR    START  END  SIZE  STATE",
         "0  n1      0      1,2,3     1,2,3  0      5    ?     ok",
