@@ -258,7 +258,8 @@ class _Recovery:
         self._resume(segment)
         with suppress(LogCorrupt):
             for _, header in segment.scan_unsynced(epochs.epoch_of(segment.next_offset - 1)):
-                is_known = header.base_offset < known_end_offset
+                # The entry has no epochs for deleted records.
+                is_known = self._entry.start_offset < header.next_offset and header.base_offset < known_end_offset
                 if (is_known and not epochs.wrote(header)) or (
                     following is not None and header.next_offset > following
                 ):
