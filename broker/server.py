@@ -19,7 +19,7 @@ from broker.clocks import AgreedClock
 from broker.log.log_dir import LogDir, WrongDirectory, open_log_dir
 from broker.maintenance.deleted_records import DeletedRecords
 from broker.maintenance.disk_restarts import DiskRestarts
-from broker.maintenance.log_loading import load_logs
+from broker.maintenance.log_loading import create_journal, load_logs
 from broker.metadata.controller_link import ControllerLink
 from broker.metadata.link.context import BrokerIdentity, LinkSettings
 from broker.metadata.link.discovery import discover_cluster_id, wait_until_joined
@@ -155,6 +155,7 @@ class BrokerServer:
         self._logs = logs
         DeletedRecords(logs.files, self._clock, process.properties).start_watching()
         load_logs(logs, process.configs, self._config.log_dir)
+        create_journal(logs, process.rng.uuid(), process.properties.integer("blumfeld.journal.bytes"))
         identity = BrokerIdentity(
             broker_id=self._config.node_id,
             incarnation_id=process.rng.uuid(),

@@ -47,12 +47,18 @@ class ReplicationParts:
             is_short_of_space=lambda: process.storage.is_short_of_space,
         )
         self.flusher = flusher = Flusher(process.disk)
-        self._group_commit = GroupCommit(flusher, clock, process.storage.on_error)
+        self._group_commit = GroupCommit(
+            journal=logs.files.journal,
+            flusher=flusher,
+            clock=clock,
+            spawner=process.spawner,
+            on_storage_error=process.storage.on_error,
+        )
         followers = FollowerStreams(
             net=process.net,
             clock=clock,
             spawner=process.spawner,
-            flusher=flusher,
+            group_commit=self._group_commit,
             broker_id=config.node_id,
             broker_epoch=metadata.broker_epoch,
             endpoint_of=metadata.endpoint_of,
@@ -91,6 +97,7 @@ class ReplicationParts:
 
     def tasks(self) -> Tasks:
         yield "group-commit", self._group_commit.run()
+        yield "journal-space", self._group_commit.free_journal()
         yield "sync-states", self.replicas.configs.sync_states.run(self.flusher)
         yield "quick-views", self.polling.run_quick_rounds()
         yield "patient-views", self.polling.run_patient_rounds()

@@ -6,6 +6,7 @@ shutdown).
 """
 
 import json
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
@@ -14,11 +15,16 @@ from cluster.structures.value_class import value_class
 
 #: A limit for reading, far above the size of any real checkpoint.
 CHECKPOINT_SIZE_MAX: Final = 64 * 1024 * 1024
+META_PROPERTIES_SIZE_MAX: Final = 64 * 1024
 
 _VERSION: Final = "0"
 _META_VERSION: Final = "1"
 #: An extra key in meta.properties. Kafka ignores unknown keys.
 _FOUNDING_ID_KEY: Final = "blumfeld.founding.id"
+#: The line that names the journal. It has no "=", so the releases without a journal refuse the directory, and quote the
+#: line. Kafka reads it as an unknown key.
+_JOURNAL_LINE: Final = "blumfeld.journal: {} (before a downgrade, start this node with 0.15.0 and stop it cleanly)"
+_JOURNAL_ID: Final = re.compile(r"blumfeld\.journal: (\S+) .*")
 
 
 def render_offsets(offsets: Mapping[TopicPartition, int]) -> bytes:
@@ -99,6 +105,8 @@ class MetaProperties:
     #: A random id chosen when the cluster was bootstrapped. None if the first 0.1.0 wrote the file, or the broker
     #: never served.
     founding_id: Uuid | None = None
+    #: The id of the journal that must be replayed before any log is read. None after a clean shutdown.
+    journal_id: Uuid | None = None
 
 
 def render_meta_properties(meta: MetaProperties) -> bytes:
@@ -110,14 +118,19 @@ def render_meta_properties(meta: MetaProperties) -> bytes:
     }
     if meta.founding_id is not None:
         fields[_FOUNDING_ID_KEY] = format_uuid(meta.founding_id)
-    return "".join(f"{key}={value}\n" for key, value in fields.items()).encode("ascii")
+    lines = [f"{key}={value}" for key, value in fields.items()]
+    if meta.journal_id is not None:
+        lines.append(_JOURNAL_LINE.format(format_uuid(meta.journal_id)))
+    return "".join(f"{line}\n" for line in lines).encode("ascii")
 
 
 def parse_meta_properties(content: bytes) -> MetaProperties:
     """Parse Java properties without escapes or continuation lines. Raises ValueError."""
-    fields = {}
+    fields, journal_id = {}, None
     for line in content.decode("ascii").splitlines():
-        if line and not line.startswith(("#", "!")):
+        if match := _JOURNAL_ID.fullmatch(line):
+            journal_id = parse_uuid(match[1])
+        elif line and not line.startswith(("#", "!")):
             key, separator, value = line.partition("=")
             if not separator:
                 raise ValueError(f"not a property: {line!r}")
@@ -130,6 +143,7 @@ def parse_meta_properties(content: bytes) -> MetaProperties:
             node_id=_parse_unsigned(fields["node.id"]),
             directory_id=parse_uuid(fields["directory.id"]),
             founding_id=parse_uuid(fields[_FOUNDING_ID_KEY]) if _FOUNDING_ID_KEY in fields else None,
+            journal_id=journal_id,
         )
     except KeyError as error:
         raise ValueError(f"no {error.args[0]}") from error

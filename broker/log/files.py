@@ -11,15 +11,13 @@ from typing import Final, NamedTuple
 
 from broker.log.deletion.deleted_segments import DeletedSegments
 from broker.log.deletion.rescue import Rescue
+from broker.log.journal.journal import Journal
+from broker.log.syncs import SyncFailed
 from cluster.seams import Disk, File, Job, ResultT, WouldBlock
 from cluster.storage import FULL
 
 #: Per log directory. A lookup in a sealed segment needs up to three files at a time.
 OPEN_FILES_MAX: Final = 256
-
-
-class SyncFailed(OSError):
-    """A sync failed. The state of the disk is then unknown, even if the errno is only ENOSPC."""
 
 
 class LeftBehind(OSError):
@@ -47,6 +45,7 @@ class FileCache:
         self.appended_bytes = 0
         #: Called at each append, while that policy waits for one.
         self.on_append: Callable[[], None] | None = None
+        self.journal = Journal(disk)
         self.deleted_segments = DeletedSegments(disk)
         self.rescue = Rescue(disk, lambda: self.deleted_segments.size_bytes)
         #: Called with a sentence about each deletion of records, and one about their copy if they needed one.

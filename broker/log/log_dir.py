@@ -18,10 +18,11 @@ from broker.log import names
 from broker.log.catalog.catalog import Catalog
 from broker.log.catalog.copies import Extents, read_copies, read_sequence
 from broker.log.catalog.edits import Contents, parse, render_whole
-from broker.log.catalog.entry import LogEntry
+from broker.log.catalog.entry import NOT_SYNCED, LogEntry
 from broker.log.catalog.exports import exported_files
 from broker.log.checkpoints import (
     CHECKPOINT_SIZE_MAX,
+    META_PROPERTIES_SIZE_MAX,
     MetaProperties,
     parse_clean_shutdown,
     parse_meta_properties,
@@ -31,6 +32,7 @@ from broker.log.checkpoints import (
 from broker.log.config import LogConfig
 from broker.log.deletion.deleted_segments import move_segments
 from broker.log.files import FileCache, LeftBehind
+from broker.log.journal.replay import replay_journal
 from broker.log.opening import importer
 from broker.log.opening.recovery import create_directory, create_files, empty_log, load_log
 from broker.log.opening.unlisted import has_log_files, is_blank
@@ -96,6 +98,8 @@ class LogDir:
         #: The broker epoch at the last shutdown if that was clean. None otherwise, and on the first start.
         self.previous_broker_epoch = clean_epoch if self._is_earlier or stored.clean_epoch == clean_epoch else None
         self._marked_epoch = clean_epoch
+        #: Whether `load` has found that synced rounds of the journal are missing or corrupt.
+        self.has_damaged_journal = False
         #: For each imported log whose files disagree on its start offset, the offset that was not taken.
         self.other_starts: dict[TopicPartition, int] = {}
         self.catalog = Catalog(disk, stored, extents)
@@ -123,6 +127,7 @@ class LogDir:
     def load(self, config_for: Callable[[TopicPartition], LogConfig]) -> None:
         """Open every log that is in the catalog, or in this directory's checkpoints."""
         disk, catalog = self.disk, self.catalog
+        self._replay_journal()
         hints = importer.read_hints(disk, self._marked_epoch, is_earlier=self._is_earlier) if self.needs_import else {}
         self.other_starts = {
             name: other for name, each in hints.items() if (other := each.other_start_offset) is not None
@@ -146,6 +151,27 @@ class LogDir:
             self._load(partition, entry, config_for(partition), is_clean=self.previous_broker_epoch is not None)
         if catalog.has_changes:
             catalog.commit().finish()
+
+    def _replay_journal(self) -> None:
+        """Opening a log may cut its files, so the journal is removed first."""
+        logs = self.catalog.stored.logs
+        self.has_damaged_journal = not replay_journal(self.disk, None if self.needs_import else logs)
+        if self.has_damaged_journal and logs:
+            for name, entry in logs.items():
+                self.catalog.put(name, entry._replace(sync_state=NOT_SYNCED))
+            self.catalog.commit().finish()
+        self._remove_journal()
+
+    def _remove_journal(self) -> None:
+        if self.meta.journal_id is not None:
+            self._store_meta(replace(self.meta, journal_id=None))
+        unlink_present(self.disk, [names.JOURNAL])
+
+    def create_journal(self, journal_id: Uuid, size_bytes: int) -> bool:
+        """Call this once, after `load`. Return False if the disk is full; each log then syncs its own files. Blocks."""
+        if is_created := self.files.journal.create(journal_id, size_bytes):
+            self._store_meta(replace(self.meta, journal_id=journal_id))
+        return is_created
 
     def _adopt(self, directory: str, hints: importer.Hints) -> bool:
         """Put a log that the catalog does not have into the catalog, unless nothing is known of it."""
@@ -280,9 +306,10 @@ class LogDir:
     def _take_out(self, partition: TopicPartition, target: str, move: Callable[[Disk, str, str], None]) -> Job[None]:
         log = self.logs.pop(partition)
         log.close()
+        release = partial(self.files.journal.release, log.segment_paths())
         self.files.discard_directory(log.directory)
         self.catalog.remove(log.directory)
-        job = self.catalog.commit(partial(move, self.disk, log.directory, target))
+        job = self.catalog.commit(partial(move, self.disk, log.directory, target), after=release)
         return self.files.track(names.ROOT, (log.directory, target), job)
 
     def deleted_directories(self) -> list[str]:
@@ -299,9 +326,12 @@ class LogDir:
 
     def store_founding_id(self, founding_id: Uuid) -> None:
         """Durably record the random id that was chosen when this directory's cluster was bootstrapped."""
+        self._store_meta(replace(self.meta, founding_id=founding_id))
+
+    def _store_meta(self, meta: MetaProperties) -> None:
         self.files.settle_path(names.META_PROPERTIES)
-        self.meta = replace(self.meta, founding_id=founding_id)
-        replace_file(self.disk, names.META_PROPERTIES, render_meta_properties(self.meta))
+        self.meta = meta
+        replace_file(self.disk, names.META_PROPERTIES, render_meta_properties(meta))
 
     def start_export(self, name: str, content: bytes) -> Job[None]:
         """Have a job write a file of `exported_files`, or meta.properties, unless the file has this content."""
@@ -362,6 +392,10 @@ class LogDir:
         self.discard_prepared()
         self.catalog.commit_clean_shutdown(broker_epoch)
         self.files.settle_all()
+        self.files.journal.close()
+        # Otherwise a log may have vanished with records that only the journal has.
+        if not any(log.unflushed_records for log in self.logs.values()):
+            self._remove_journal()
         for name, content in exported_files(self.catalog.stored).items():
             restore_file(self.disk, name, content)
         if broker_epoch is not None:
@@ -377,6 +411,7 @@ class LogDir:
                 log.close()
             with suppress(OSError):
                 self.files.settle_all()
+            self.files.journal.close()
             self.files.close()
             self._lock.close()
 
@@ -451,7 +486,7 @@ def check_owner(disk: Disk, *, cluster_id: str | None, node_id: int) -> MetaProp
 
     Raises WrongDirectory if the owner is another node or cluster. Without a `cluster_id` any cluster is accepted.
     """
-    content = read_file(disk, names.META_PROPERTIES, _SMALL_FILE_MAX)
+    content = read_file(disk, names.META_PROPERTIES, META_PROPERTIES_SIZE_MAX)
     if content is None:
         if any(names.parse_partition_directory(name) and has_log_files(disk, name) for name in disk.listdir("")):
             raise WrongDirectory(

@@ -35,6 +35,7 @@ CATALOGS: Final = (".blumfeld-catalog", ".blumfeld-catalog.copy")
 CATALOG_SEQUENCE: Final = ".blumfeld-sequence"
 #: In the directory of a stray log, its former entry of the catalog.
 STRAY_ENTRY: Final = ".blumfeld-entry"
+JOURNAL: Final = ".blumfeld-journal"
 LOCK: Final = ".lock"
 #: The path of the log directory itself on its `Disk`.
 ROOT: Final = ""

@@ -27,11 +27,11 @@ from broker.log.cleaner.cleaner import CompactionPass, clean_part_of, dirty_part
 from broker.log.cleaner.offset_map import ENTRY_BYTES, OffsetMap
 from broker.log.cleaner.policy import DirtyPart
 from broker.log.config import LONG_MAX
-from broker.log.files import SyncFailed
 from broker.log.integrity import lacks_derived_state
 from broker.log.log_dir import LogDir
 from broker.log.partition_log import PartitionLog
 from broker.log.storage.segment import Segment
+from broker.log.syncs import SyncFailed
 from broker.maintenance import rolling
 from broker.maintenance.pacing import Pacer, SharedPacer
 from broker.maintenance.splitting import frees_space, split

@@ -1,6 +1,6 @@
 """Syncs logs to disk without blocking the event loop.
 
-It serves group commit (topics with flush.messages=1) and the periodic flushes of all other logs. Records appended
+It serves the periodic flushes, and group commit for the appends that the journal does not take. Records appended
 during a sync are covered by the next one. A failed sync is never retried: the error goes to the caller, which takes the
 log directory offline.
 """
@@ -9,10 +9,11 @@ import asyncio
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from broker.log.files import FileCache, SyncFailed
+from broker.log.files import FileCache
 from broker.log.partition_log import PartitionLog
 from broker.log.storage.steps import SyncDue
 from broker.log.storage.unsynced import FlushPlan
+from broker.log.syncs import SyncFailed
 from broker.replication.partition import Partition
 from cluster.seams import Disk, Job, wait_ignoring_failure
 

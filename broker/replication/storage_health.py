@@ -8,8 +8,8 @@ import logging
 from collections.abc import Callable
 
 from broker.log import names
-from broker.log.files import SyncFailed
 from broker.log.storage.scan import FileMissing
+from broker.log.syncs import SyncFailed
 from broker.replication.full_disks import FullDisks
 from broker.replication.partition import Partition
 from cluster.errors import ErrorCode, KafkaError

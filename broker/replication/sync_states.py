@@ -73,7 +73,12 @@ class SyncStates:
                     await self._clock.sleep_ms(RETRY_MS)
 
     async def _store(self, states: dict[Partition, SyncState], flusher: Flusher) -> None:
-        await flusher.flush(each for each, state in states.items() if state.is_flushed or state.outdated_replicas)
+        # A replica that is flushed already has acknowledged nothing but durable records.
+        await flusher.flush(
+            each
+            for each, state in states.items()
+            if (state.is_flushed or state.outdated_replicas) and not each.log.sync_state.is_flushed
+        )
         for partition, state in states.items():
             # Even an equal state is due again if the ISR has changed during the sync.
             if self._due.get(partition) is state:

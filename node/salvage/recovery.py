@@ -12,8 +12,9 @@ from typing import Final
 from broker.log import names
 from broker.log.catalog.copies import read_copies
 from broker.log.catalog.edits import Contents, render_whole
-from broker.log.catalog.entry import LogEntry
+from broker.log.catalog.entry import NOT_SYNCED, LogEntry
 from broker.log.checkpoints import parse_clean_shutdown
+from broker.log.journal.replay import replay_journal
 from broker.log.log_dir import check_owner, read_stray_entry
 from broker.log.opening import importer
 from broker.log.opening.unlisted import has_log_files
@@ -35,6 +36,7 @@ _NODE_FILES: Final = (
     *names.CATALOGS,
     names.CATALOG_SEQUENCE,
     names.META_PROPERTIES,
+    names.JOURNAL,
 )
 
 
@@ -128,7 +130,7 @@ def copy_metadata(source: Disk, target: Disk, node_id: int) -> list[str]:
 def reset_node(disk: Disk) -> list[str]:
     """Reset the directory to that of a new node by renaming its logs and metadata. Return their new names."""
     moves = {}
-    for log, entry in _entries(disk):
+    for log, entry in _replayed_entries(disk):
         target = moves[log.directory] = names.stray_directory(log.partition, entry.topic_id)
         if disk.exists(target):
             raise SalvageError(f"{target} exists already: move it out of this directory")
@@ -144,10 +146,11 @@ def reset_node(disk: Disk) -> list[str]:
     return [*renamed, *moves.values()]
 
 
-def _entries(disk: Disk) -> Iterator[tuple[StoredLog, LogEntry]]:
-    """Yield each log that is no stray log, with the entry from which a starting broker would open it."""
+def _replayed_entries(disk: Disk) -> Iterator[tuple[StoredLog, LogEntry]]:
+    """Replay the journal, and yield each log that is no stray log, with the entry from which a broker would open it."""
     is_earlier = importer.is_of_earlier_release(disk)
     catalog, clean_epoch = None if is_earlier else read_copies(disk)[0], None
+    is_whole = replay_journal(disk, None if catalog is None else catalog.logs)
     with suppress(ValueError):
         clean_epoch = parse_clean_shutdown(read_optional_file(disk, names.CLEAN_SHUTDOWN, 4096) or b"")
     hints = importer.read_hints(disk, clean_epoch, is_earlier=is_earlier) if catalog is None else {}
@@ -155,7 +158,8 @@ def _entries(disk: Disk) -> Iterator[tuple[StoredLog, LogEntry]]:
         if not log.is_stray:
             entry = None if catalog is None else catalog.logs.get(log.directory)
             entry = entry or read_stray_entry(disk, log.directory)
-            yield log, entry or importer.import_log(disk, log.directory, hints.get(log.partition, importer.Hints()))
+            entry = entry or importer.import_log(disk, log.directory, hints.get(log.partition, importer.Hints()))
+            yield log, entry if is_whole else entry._replace(sync_state=NOT_SYNCED)
 
 
 def _segments(disk: Disk, directory: str) -> list[str]:

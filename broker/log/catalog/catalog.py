@@ -15,6 +15,7 @@ from broker.log import names
 from broker.log.catalog.copies import Extents, find_damaged, write_copies
 from broker.log.catalog.edits import Contents
 from broker.log.catalog.entry import LogEntry
+from broker.log.syncs import run_all, sync_directory_if_present
 from cluster.seams import Disk, Job, wait_ignoring_failure
 
 #: How much running time may pass before it is written even if no log has changed. A crash loses at most that much.
@@ -82,9 +83,14 @@ class Catalog:
         if self._logs.pop(name, None) is not None:
             self._changed[name] = None
 
-    def commit(self, then: Callable[[], None] = lambda: None) -> Job[None]:
-        """Make all changes durable, and then run `then` in order with the other changes of files."""
-        commit = Commit(self, then)
+    def commit(
+        self, then: Callable[[], None] = lambda: None, *, after: Callable[[], Job[None] | None] = lambda: None
+    ) -> Job[None]:
+        """Make all changes durable, and then run `then` in order with the other changes of files.
+
+        Each attempt first waits for the job that `after` returns, if any.
+        """
+        commit = Commit(self, then, after)
         self._waiting.append(commit)
         self._retry()
         return commit
@@ -146,22 +152,25 @@ class Catalog:
         disk, commits, changed, directories = self._disk, self._waiting, self._changed, self._directories
         is_needed = self.has_changes or bool(directories) or self._clean_epoch != self.stored.clean_epoch
         self._waiting, self._changed, self._directories = [], {}, {}
+        new = None
         if is_needed:
             sequence = (self.stored, *self._attempted)[-1].sequence + 1
             new = Contents(sequence, dict(self._logs), self._clean_epoch, self.running_ms(), self.scrubbed_until_ms)
             self._attempted = [*(each for each in self._attempted if each.logs != new.logs), new]
-            try:
-                for directory in directories:
-                    yield (synced := disk.start(partial(_sync_if_present, disk, directory)))
-                    synced.finish()
+        try:
+            for job in filter(None, [commit.after() for commit in commits]):
+                yield job
+                job.finish()
+            yield from run_all(disk, [partial(sync_directory_if_present, disk, each) for each in directories])
+            if new is not None:
                 yield (written := disk.start(partial(write_copies, disk, self._extents, self.stored, new, changed)))
                 self._extents = written.finish()
-            except OSError as error:
-                self._failure, self._extents = error, {}
-                self._waiting[:0] = commits
-                self._directories |= directories
-                return
-            self.stored, self._attempted = new, []
+                self.stored, self._attempted = new, []
+        except OSError as error:
+            self._failure, self._extents = error, {}
+            self._waiting[:0] = commits
+            self._directories |= directories
+            return
         for commit in commits:
             commit.on_durable(disk)
 
@@ -169,7 +178,8 @@ class Catalog:
 class Commit:
     """The `Job` of one call of `Catalog.commit`. It is not done while the catalog cannot be written."""
 
-    def __init__(self, catalog: Catalog, then: Callable[[], None]) -> None:
+    def __init__(self, catalog: Catalog, then: Callable[[], None], after: Callable[[], Job[None] | None]) -> None:
+        self.after = after
         self._catalog = catalog
         self._then = then
         self._job: Job[None] | None = None
@@ -201,8 +211,3 @@ class Commit:
             await wait_ignoring_failure(job)
         assert self._job is not None
         await self._job.wait()
-
-
-def _sync_if_present(disk: Disk, directory: str) -> None:
-    with suppress(FileNotFoundError):
-        disk.fsync_dir(directory)

@@ -66,10 +66,12 @@ class Listing:
 
         `kept` sets some of these files aside instead, as far as that works. The files in `sizes` are then cut to those.
         """
-        job = self.catalog.commit(partial(_change_files, self._files.disk, kept or [], renames, sizes or {}))
+        paths = [*(path for pair in renames for path in pair), *(sizes or ())]
+        change = partial(_change_files, self._files.disk, kept or [], renames, sizes or {})
+        job = self.catalog.commit(change, after=partial(self._files.journal.release, paths))
         self._files.deleted_segments.watch(job, kept or [])
         self._removed += [(target, job) for _, target in renames if target.endswith(names.DELETED_SUFFIX)]
-        return self._files.track(self._directory, [*(path for pair in renames for path in pair), *(sizes or ())], job)
+        return self._files.track(self._directory, paths, job)
 
     def may_claim_more_than(self, truncation: Truncation) -> bool:
         """Return whether a start could find an entry that claims bytes which `truncation` removes."""

@@ -14,7 +14,7 @@ from typing import Final
 
 from broker.log import names
 from broker.log.catalog.entry import EMPTY, Checksum, Damage, SegmentEntry, Timestamps
-from broker.log.files import FileCache, SyncFailed
+from broker.log.files import FileCache
 from broker.log.storage.gap_index import GAP_ENTRY, GapIndex
 from broker.log.storage.index import (
     OFFSET_ENTRY,
@@ -27,6 +27,7 @@ from broker.log.storage.index import (
 from broker.log.storage.scan import VERIFY_CHUNK, FileMissing, LogCorrupt, read_or_zeros, scan_batches
 from broker.log.storage.segment_indexes import SegmentIndexes, larger_size
 from broker.log.storage.txn_index import TxnIndex
+from broker.log.syncs import SyncFailed, sync_file
 from cluster.records.batch import (
     HEADER_SIZE,
     MAGIC,
@@ -35,7 +36,7 @@ from cluster.records.batch import (
     iterate_batches,
     unpack_header,
 )
-from cluster.seams import Buffer, Disk, File, Job, WouldBlock
+from cluster.seams import Buffer, File, Job, WouldBlock
 
 #: Index entries hold offsets relative to the base offset, and positions, as 32-bit integers.
 RELATIVE_MAX: Final = (1 << 31) - 1
@@ -79,6 +80,8 @@ class Segment:
         self.size = entry.size
         #: The size and the next offset that are known to be durable.
         self._synced = (entry.size, entry.next_offset)
+        #: The bytes from the start of the file that are synced, or that the journal has.
+        self.durable_size = entry.size
         #: The bytes from the start of the file that are known to have been written to the device.
         self.written_back = entry.size
         #: The damage that has been found and not repaired yet, sorted by position. It includes `holes`.
@@ -145,6 +148,7 @@ class Segment:
 
     def on_synced(self, size: int, next_offset: int) -> None:
         self._synced = max(self._synced, (size, next_offset))
+        self.durable_size = max(self.durable_size, size)
         self.on_written_back(size)
 
     def on_written_back(self, size: int) -> None:
@@ -177,7 +181,7 @@ class Segment:
         file = self.keep_open()
         if file.size() > end:
             file.truncate(end)
-        self.written_back = min(self.written_back, end)
+        self.written_back, self.durable_size = min(self.written_back, end), min(self.durable_size, end)
         self.damage = [each for each in self.damage if each.start < end]
         self.holes = tuple([each for each in self.holes if each.start < end])
         self.gap_index.truncate(end)
@@ -342,7 +346,7 @@ class Segment:
         """Like `sync_truncation`, but raise WouldBlock until a job has done it."""
         disk = self._files.disk
         if self._truncation_sync is None:
-            self._truncation_sync = disk.start(partial(_sync_file, disk, self.path(names.LOG_SUFFIX)))
+            self._truncation_sync = disk.start(partial(sync_file, disk, self.path(names.LOG_SUFFIX)))
         if not self._truncation_sync.done():
             raise WouldBlock(self._truncation_sync)
         job, self._truncation_sync = self._truncation_sync, None
@@ -714,13 +718,3 @@ class Segment:
         """Return the latest timestamp after the last index entry. Indexes of the first 0.1.0 may understate it."""
         headers = self.walk(*self._start_for(self.base_offset + RELATIVE_MAX))
         return max((header.latest_timestamp for _, header in headers), default=NO_TIMESTAMP)
-
-
-def _sync_file(disk: Disk, path: str) -> None:
-    file = disk.open(path)
-    try:
-        file.sync()
-    except OSError as error:
-        raise SyncFailed(*error.args) from error
-    finally:
-        file.close()

@@ -5,8 +5,10 @@ only those up to its own number.
 """
 
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from broker.log import names
+from broker.log.journal.rounds import Write
 from broker.log.storage.segment import Segment
 from broker.log.storage.segments import SegmentList
 from cluster.seams import File, Job
@@ -35,6 +37,16 @@ class FlushPlan:
     generation: int
 
 
+class JournalPlan(NamedTuple):
+    """The write that makes a log durable up to `end_offset`, once the journal has synced it."""
+
+    write: Write
+    segment: Segment
+    end_offset: int
+    #: As in `FlushPlan`.
+    generation: int
+
+
 class Unsynced:
     """What the next flush of the log in `directory` must sync."""
 
@@ -47,6 +59,8 @@ class Unsynced:
         self.paths: dict[str, int] = {}
         self.directories: dict[str, int] = {}
         self._changes = 0
+        #: The number of the last change that a replay of appends cannot repeat, or 0 once that change is flushed.
+        self.unrepeatable_change = 0
         #: Whether the active segment's file was truncated since the last flush that included that segment.
         self.has_truncation = False
         #: Whether a flush plan is being executed. Its files must stay open, even those of removed segments.
@@ -62,6 +76,8 @@ class Unsynced:
                 self.add_sealed(segment)
             for path in segment.checksums():
                 self.add_path(path)
+        if not is_clean:
+            self.require_flush()
         if not recovery_point:
             self.add_directory(names.ROOT)
             self.add_path(f"{self._directory}/{names.PARTITION_METADATA}")
@@ -74,8 +90,15 @@ class Unsynced:
 
     def on_truncation(self) -> None:
         self.has_truncation = True
+        self.require_flush()
+
+    def require_flush(self) -> None:
+        """Keep later appends out of the journal until the log has been flushed."""
+        self._changes += 1
+        self.unrepeatable_change = self._changes
 
     def add_sealed(self, segment: Segment) -> None:
+        self.require_flush()
         self.sealed.append(segment)
         self.add_indexes(segment)
 
@@ -143,6 +166,8 @@ class Unsynced:
         """Forget what `plan` has synced. The log must not have been truncated since the plan was made."""
         if not plan.is_sealed_only:
             self.has_truncation = False
+            if self.unrepeatable_change <= plan.changes:
+                self.unrepeatable_change = 0
         for waiting in (self.paths, self.directories):
             for path in [path for path, change in waiting.items() if change <= plan.changes]:
                 del waiting[path]

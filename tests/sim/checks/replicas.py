@@ -7,10 +7,13 @@ the log starts, ends and was truncated.
 from bisect import bisect_right
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import lru_cache
 from typing import Any, NamedTuple
 
 from broker.log import names
 from broker.log.catalog.edits import parse
+from broker.log.checkpoints import parse_meta_properties
+from broker.log.journal.rounds import parse_journal
 from broker.log.partition_log import PartitionLog
 from cluster.ids import TopicIdPartition
 from cluster.metadata.topic_names import CONSUMER_OFFSETS
@@ -25,6 +28,23 @@ def stored_entry(medium: Medium, name):
     with suppress(ValueError):
         return parse(bytes(inode.durable))[0].logs.get(str(name)) if isinstance(inode, Inode) else None
     return None
+
+
+def journaled_writes(medium: Medium):
+    """Return the position and the data of the writes to each path that the durable content of the journal has."""
+    meta, journal = (medium.root.durable.get(name) for name in (names.META_PROPERTIES, names.JOURNAL))
+    if meta is None or journal is None:
+        return {}
+    return _writes_by_path(meta, journal, journal.changes - len(journal.pending))
+
+
+@lru_cache(maxsize=8)
+def _writes_by_path(meta: Inode, journal: Inode, _synced_changes: int):
+    by_path = {}
+    if (journal_id := parse_meta_properties(bytes(meta.durable)).journal_id) is not None:
+        for path, position, data in parse_journal(journal_id, bytes(journal.durable)).writes:
+            by_path.setdefault(path, []).append((position, data))
+    return by_path
 
 
 class StoredBatch(NamedTuple):
@@ -102,7 +122,15 @@ class Mirror:
         batch, before = self.batches[place], self.batches[max(place - 1, 0)]
         # Leftover bytes after the end of a segment would hide the following segments from recovery.
         is_reached = before.path == batch.path or self.medium.durably_ends_at(before.path, self._segment_size(before))
-        return is_reached and self.medium.durable(batch.path, batch.position, len(batch.data)) == batch.data
+        return is_reached and (
+            self.medium.durable(batch.path, batch.position, len(batch.data)) == batch.data or self._is_journaled(batch)
+        )
+
+    def _is_journaled(self, batch: StoredBatch) -> bool:
+        return any(
+            position <= batch.position and data.startswith(batch.data, batch.position - position)
+            for position, data in journaled_writes(self.medium).get(batch.path, ())
+        )
 
     def _segment_size(self, last: StoredBatch) -> int:
         """Return the size of the segment that ends with `last`. A repair may have written the segment anew."""
@@ -114,7 +142,7 @@ class Mirror:
     def is_given_up(self, place: int) -> bool:
         """Return whether the batch at this index exists only in the page cache, after a failed sync."""
         batch = self.batches[place]
-        return self.medium.gave_up(batch.path, batch.position, len(batch.data))
+        return self.medium.gave_up(batch.path, batch.position, len(batch.data)) and not self._is_journaled(batch)
 
     def _add(self, batch: StoredBatch) -> None:
         header = batch.header

@@ -21,7 +21,8 @@ from tests.sim.injection.schedule import FaultKind
 logger = logging.getLogger(__name__)
 
 #: Without these files a broker stops or refuses to start, until the operator acts.
-_SPARED = (names.META_PROPERTIES, names.LOCK)
+#: The journal also has the records of the logs that are not exposed; `storage/test_journal.py` harms it.
+_SPARED = (names.META_PROPERTIES, names.LOCK, names.JOURNAL)
 #: Harm to these files may need the copy of another replica.
 _RECORDS = (names.LOG_SUFFIX, names.GAP_INDEX_SUFFIX)
 #: How often a kind of file is chosen, compared with any other kind.

@@ -13,6 +13,7 @@ from collections import Counter, deque
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
+from functools import partial
 from typing import Any, Final
 
 from cluster.seams import Buffer, Unreadable, WouldBlock
@@ -39,7 +40,7 @@ class Inode:
         self.unreadable: list[tuple[int, int]] = []
         #: Bit rot: for each position, the bits that programs read wrongly until the byte is written again.
         self.rot: dict[int, int] = {}
-        #: Space that the file occupies without content.
+        #: The space that the file occupies even without content.
         self.allocated = 0
         #: Whether the content is in the page cache.
         self.is_cached = True
@@ -99,6 +100,7 @@ class Inode:
             if start < offset + length and offset < end:
                 raise Unreadable(path, f"the medium has lost bytes {start} to {end}")
         data = self.content[offset : offset + length]
+        data += bytes(max(min(length, self.allocated - offset) - len(data), 0))
         for at, bits in self.rot.items():
             if offset <= at < offset + len(data):
                 data[at - offset] ^= bits
@@ -170,7 +172,7 @@ class Folder:
     def used_bytes(self) -> int:
         total = 0
         for node in self.entries.values():
-            total += len(node.content) + node.allocated if isinstance(node, Inode) else node.used_bytes()
+            total += max(len(node.content), node.allocated) if isinstance(node, Inode) else node.used_bytes()
         return total
 
     def sync(self, up_to: int) -> None:
@@ -434,7 +436,8 @@ class SimFile:
         self._holds_lock = False
 
     def size(self) -> int:
-        return len(self._used().content)
+        inode = self._used()
+        return max(len(inode.content), inode.allocated)
 
     def pread(self, length: int, offset: int) -> bytes:
         inode = self._used()
@@ -459,7 +462,7 @@ class SimFile:
         self._disk.on_change()
         data = b"".join(buffers)
         medium = self._disk.medium
-        growth = offset + len(data) - len(inode.content)
+        growth = offset + len(data) - self.size()
         if growth > medium.free_bytes() and not (free_deleted_segments(self._disk) and growth <= medium.free_bytes()):
             fits = medium.partial(len(data)) if medium.health.full else medium.free_bytes()
             if fits:
@@ -491,6 +494,11 @@ class SimFile:
         up_to = inode.changes
         await self._disk.wait_for_device(self._disk.medium.sync_delay_s() if inode.pending else 0)
         self._sync(inode, up_to)
+
+    def start_sync(self) -> SimJob:
+        inode = self._used()
+        self._disk.on_change()
+        return SimJob(self._disk, partial(self._sync, inode, inode.changes), self._disk.started_syncs)
 
     async def write_back(self, length: int, offset: int) -> None:
         """Only take time: data that is written back may or may not survive a power cut."""
@@ -538,6 +546,7 @@ class SimDisk:
         self.is_in_job = False
         self.jobs_started_s: dict[object, float] = {}
         self._ordered_jobs: deque[SimJob] = deque()
+        self.started_syncs: deque[SimJob] = deque()
 
     def on_blocking_call(self, name: str) -> None:
         if not self.is_in_job:
@@ -598,8 +607,7 @@ class SimDisk:
         return isinstance(self._find(path), Folder)
 
     def file_size(self, path: str) -> int:
-        file = self.open(path)
-        return file.size() + file._inode.allocated
+        return self.open(path).size()
 
     def mkdir(self, path: str) -> None:
         directory = self.medium.root

@@ -388,6 +388,8 @@ def _config(node: int, properties: dict[str, str], prefix: str = "node") -> Node
                 "blumfeld.node.port": "0",
                 "controller.quorum.voters": ",".join(f"{each}@{prefix}-{each}:{CONTROLLER_PORT}" for each in NODES),
                 "broker.session.timeout.ms": "2000",
+                # Small journals are full and reused within a seed.
+                "blumfeld.journal.bytes": str(2 ** (16 + 2 * (node % 3))),
                 **properties,
             }
         )

@@ -4,15 +4,19 @@ from functools import partial
 
 from broker.api.assembly import build_apis
 from broker.coordinator.groups.group import GroupContext
+from broker.log.journal.journal import Journal
 from broker.network.listener import ClientListener
 from broker.peer_state.lease import Lease
 from broker.quotas.backpressure import Backpressure
 from broker.quotas.request_throttle import RequestThrottle
 from broker.replication.follower_streams import FollowerStreams
 from broker.replication.full_disks import FullDisks
+from broker.replication.group_commit import GroupCommit
 from broker.replication.leadership import ActiveLeaderships
 from broker.replication.manager import ReplicaManager
 from broker.replication.partition import Partition
+from tests.fakes.clocks import LoopClock
+from tests.unit.controller.fakes import Spawner
 
 group_context = partial(GroupContext, may_describe_topic=None)
 apis = partial(
@@ -27,6 +31,12 @@ def partition(**given):
 
 def replica_manager(**given):
     return ReplicaManager(**{"lease": Lease(), "witnesses": None, **given})
+
+
+def group_commit(flusher, on_storage_error, **given):
+    """Without a journal, each log syncs its own files."""
+    defaults = {"journal": Journal(None), "clock": LoopClock(), "spawner": Spawner()}
+    return GroupCommit(flusher=flusher, on_storage_error=on_storage_error, **{**defaults, **given})
 
 
 def follower_streams(**given):

@@ -12,7 +12,6 @@ from broker.maintenance.log_maintenance import LogMaintenance
 from broker.quotas.backpressure import Backpressure
 from broker.replication.applied_metadata import AppliedMetadata
 from broker.replication.flusher import Flusher
-from broker.replication.group_commit import GroupCommit
 from broker.replication.storage_health import StorageHealth
 from broker.replication.topic_configs import TopicConfigs
 from cluster.config.properties import BrokerProperties
@@ -88,7 +87,7 @@ class House:
         self.logs = open_log_dir(self.disk, cluster_id="c", node_id=1, new_directory_id=Uuid(b"d" * 16))
         self.errors: list[OSError] = []
         self.ends: list[str] = []
-        self.group_commit = GroupCommit(flusher, clock, self.errors.append)
+        self.group_commit = unprotected.group_commit(flusher, self.errors.append)
         self.replicas = unprotected.replica_manager(
             metadata=AppliedMetadata(1),
             logs=self.logs,
@@ -98,7 +97,7 @@ class House:
                 net=None,
                 clock=clock,
                 spawner=Spawner(),
-                flusher=flusher,
+                group_commit=self.group_commit,
                 broker_id=1,
                 broker_epoch=lambda: 101,
                 endpoint_of=lambda broker_id: None,

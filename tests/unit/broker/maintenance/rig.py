@@ -15,7 +15,6 @@ from broker.maintenance.repair.loop import LogRepair
 from broker.maintenance.repair.scrubber import Scrubber
 from broker.replication.applied_metadata import AppliedMetadata
 from broker.replication.flusher import Flusher
-from broker.replication.group_commit import GroupCommit
 from broker.replication.storage_health import StorageHealth
 from broker.replication.topic_configs import TopicConfigs
 from cluster.config.properties import BrokerProperties
@@ -80,11 +79,12 @@ class Broker:
         self.flusher, configs = Flusher(disk), TopicConfigs(PROPERTIES, self.broker_id)
         self.logs = open_log_dir(disk, cluster_id="c", node_id=self.broker_id, new_directory_id=Uuid(b"d" * 16))
         self.logs.load(lambda _: configs.log_config(self.image, "t"))
+        group_commit = unprotected.group_commit(self.flusher, pytest.fail)
         followers = unprotected.follower_streams(
             net=None,
             clock=clock,
             spawner=Spawner(),
-            flusher=self.flusher,
+            group_commit=group_commit,
             broker_id=self.broker_id,
             broker_epoch=lambda: 1,
             endpoint_of=lambda _: None,
@@ -96,7 +96,7 @@ class Broker:
             configs=configs,
             clock=clock,
             followers=followers,
-            group_commit=GroupCommit(self.flusher, clock, pytest.fail),
+            group_commit=group_commit,
             storage=StorageHealth(clock, fail_stop=pytest.fail, exit_disk_full=pytest.fail),
         )
         self.replicas.storage.on_full.append(pytest.fail)

@@ -5,7 +5,6 @@ from pathlib import Path
 from broker.log.log_dir import LogDir, open_log_dir
 from broker.replication.applied_metadata import AppliedMetadata
 from broker.replication.flusher import Flusher
-from broker.replication.group_commit import GroupCommit
 from broker.replication.leader_session import SessionLimits
 from broker.replication.leader_streams import LeaderStreams
 from broker.replication.manager import ReplicaManager
@@ -28,7 +27,7 @@ OLD, NEW = Uuid(b"o" * 16), Uuid(b"n" * 16)
 def manager(directory: Path, disk: HostDisk | None = None) -> tuple[ReplicaManager, LogDir, list[str]]:
     """Return broker 1's replica manager, its log directory, and the list that collects fatal errors."""
     disk, clock = disk or HostDisk(str(directory)), LoopClock()
-    flusher = Flusher(disk)
+    group_commit = unprotected.group_commit(Flusher(disk), lambda error: None)
     logs = open_log_dir(disk, cluster_id="c", node_id=1, new_directory_id=Uuid(b"d" * 16))
     ends: list[str] = []
     replicas = unprotected.replica_manager(
@@ -40,13 +39,13 @@ def manager(directory: Path, disk: HostDisk | None = None) -> tuple[ReplicaManag
             net=None,
             clock=clock,
             spawner=Spawner(),
-            flusher=flusher,
+            group_commit=group_commit,
             broker_id=1,
             broker_epoch=lambda: 101,
             endpoint_of=lambda broker_id: None,
             on_storage_error=lambda error: None,
         ),
-        group_commit=GroupCommit(flusher, clock, lambda error: None),
+        group_commit=group_commit,
         storage=StorageHealth(clock, fail_stop=ends.append, exit_disk_full=lambda reason: None),
     )
     return replicas, logs, ends

@@ -104,6 +104,7 @@ class Stream:
         self.failures: list[OSError] = []
         self.retries: list[TopicIdPartition] = []
         self.bad_batches: list[tuple[Partition, ErrorCode]] = []
+        self.unsynced: list[Partition] = []
         self.follower = follower
         self.leaders = [leader]
         self.leader_session = LeaderSession(
@@ -123,6 +124,7 @@ class Stream:
             broker_id=follower_id,
             broker_epoch=100 + follower_id,
             wake=self._wake_follower,
+            request_sync=self.unsynced.append,
             retry_later=self.retries.append,
             retry_after=lambda key, job: self.retries.append(key),
             on_bad_batches=lambda partition, error: self.bad_batches.append((partition, error.code)),
@@ -137,7 +139,7 @@ class Stream:
         """Deliver one frame from the follower. Return whether there was a frame."""
         if self.follower.has_unsynced_missed_records:
             self.follower.log.mark_flushed(self.follower.log.flush_plan())
-            self.follower_session.on_synced(self.follower_session.take_unsynced())
+            self.follower_session.on_synced([self.follower])
         frame = self.follower_session.next_frame()
         if frame is None:
             return False

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from broker.log.files import SyncFailed
+from broker.log.syncs import SyncFailed
 from broker.replication.flusher import Flusher
 from tests.fakes.virtual_loop import run
 

@@ -10,14 +10,13 @@ import pytest
 from broker.log.config import LogConfig
 from broker.log.log_dir import LogDir, open_log_dir
 from broker.log.partition_log import PartitionLog
+from broker.log.syncs import SyncFailed
 from broker.replication.config import ReplicationConfig
-from broker.replication.flusher import Flusher, SyncFailed
-from broker.replication.group_commit import GroupCommit
+from broker.replication.flusher import Flusher
 from cluster.errors import ErrorCode
 from cluster.host.disk import HostDisk, HostFile
 from cluster.ids import TopicPartition, Uuid
 from cluster.seams import Buffer
-from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
 from tests.unit.broker import unprotected
 from tests.unit.broker.replication.rig import TOPIC_ID, WALL_MS, image, records
@@ -137,7 +136,7 @@ def test_group_commit_resumes_when_a_full_disk_has_space_again(tmp_path: Path) -
             errors.append(error)
             disk.full = False
 
-        commit = GroupCommit(Flusher(disk), LoopClock(), on_storage_error)
+        commit = unprotected.group_commit(Flusher(disk), on_storage_error)
         running = asyncio.ensure_future(commit.run())
         disk.full = True
         commit.request(partition)

@@ -134,11 +134,13 @@ def test_a_high_watermark_is_sent_with_the_next_record_or_alone_after_a_delay(tm
 
 
 def streams_of_broker_2(net, spawner, disk, broker_epoch=lambda: 102):
+    group_commit = unprotected.group_commit(Flusher(disk), lambda error: None, spawner=spawner)
+    spawner.spawn(group_commit.run(), "group-commit")
     return unprotected.follower_streams(
         net=net,
         clock=LoopClock(),
         spawner=spawner,
-        flusher=Flusher(disk),
+        group_commit=group_commit,
         broker_id=2,
         broker_epoch=broker_epoch,
         endpoint_of=lambda broker_id: LEADER,
