@@ -73,7 +73,7 @@ def create(
     \b
       blumfeld topic create orders
       blumfeld topic create orders -p 12 -r 3 --set retention.ms=1d
-      blumfeld topic create payments --set flush.messages=1    flush before acknowledging
+      blumfeld topic create clicks --set flush.messages=10000  do not wait for the disk
       blumfeld topic create users --set cleanup.policy=compact
     """
     from cli.topic import run

@@ -3,6 +3,8 @@
 from collections.abc import Mapping
 from typing import Final
 
+from cluster.config.values import LONG_MAX
+
 DELAY: Final = "group.initial.rebalance.delay.ms"
 SINGLE_PARTITION_DELAY: Final = "blumfeld.group.single.partition.delay.ms"
 
@@ -15,6 +17,8 @@ TEST_SETTINGS: Final = {
         for kind in ("consumer", "share", "streams")
         for bound in ("", "min.")
     },
+    # The data is thrown away, so no write needs to survive power loss.
+    "log.flush.interval.messages": str(LONG_MAX),
     "offsets.topic.num.partitions": "3",
     "transaction.state.log.num.partitions": "3",
     "share.coordinator.state.topic.num.partitions": "3",

@@ -12,7 +12,7 @@ from tests.guarantees import rows
 pytestmark = pytest.mark.release
 
 
-SMOKE = (rows.all_nodes_lose_power_with_flushing, rows.two_nodes_lose_power)
+SMOKE = (rows.all_nodes_lose_power, rows.two_nodes_lose_power)
 
 
 @pytest.mark.parametrize(

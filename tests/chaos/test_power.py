@@ -1,7 +1,7 @@
 """Power cuts, which discard unsynced data.
 
-By default, as in Kafka, an acknowledged record is in the memory of all in-sync replicas, and survives if one of them
-keeps power. With flush.messages=1 it is on their disks, and survives power loss of all nodes.
+By default an acknowledged record is on the disks of all in-sync replicas, and survives power loss of all nodes. Without
+flushing it is in their memory, as in Kafka, and survives if one of them keeps power.
 """
 
 from pathlib import Path
@@ -10,17 +10,14 @@ import pytest
 
 from tests.chaos.experiment import TOPIC, experiment
 from tests.chaos.lab import NODES, Lab
+from tests.guarantees.rows import UNFLUSHED
 
 pytestmark = pytest.mark.release
 
 
-#: Records are acknowledged only after they are flushed.
-GROUP_COMMIT = {"flush.messages": "1"}
-
-
-@pytest.mark.parametrize("configs", [{}, GROUP_COMMIT], ids=["memory", "disk"])
+@pytest.mark.parametrize("configs", [UNFLUSHED, {}], ids=["memory", "disk"])
 def test_a_power_cut_of_the_leader_loses_nothing(tmp_path: Path, configs: dict[str, str]) -> None:
-    title = f"power cut of a leader, acknowledged from {'disk' if configs else 'memory'}"
+    title = f"power cut of a leader, acknowledged from {'memory' if configs else 'disk'}"
     with Lab(tmp_path) as lab, experiment(lab, title, configs=configs) as trial:
         for partition in (0, 1):
             leader = lab.leader(TOPIC, partition)
@@ -35,7 +32,7 @@ def test_a_power_cut_of_the_leader_loses_nothing(tmp_path: Path, configs: dict[s
 def test_records_acknowledged_from_disk_survive_a_power_cut_of_all_nodes(tmp_path: Path) -> None:
     with (
         Lab(tmp_path) as lab,
-        experiment(lab, "power cut of all nodes, acknowledged from disk", configs=GROUP_COMMIT) as trial,
+        experiment(lab, "power cut of all nodes, acknowledged from disk") as trial,
     ):
         for _ in range(2):
             trial.load.wait_for_progress()
@@ -47,7 +44,8 @@ def test_records_acknowledged_from_disk_survive_a_power_cut_of_all_nodes(tmp_pat
 
 def test_records_acknowledged_from_memory_do_not_survive_a_power_cut_of_all_nodes(tmp_path: Path) -> None:
     """This shows that the power cuts really discard data; otherwise the other tests here would prove nothing."""
-    with Lab(tmp_path) as lab, experiment(lab, "power cut of all nodes, acknowledged from memory", loses=True) as trial:
+    title = "power cut of all nodes, acknowledged from memory"
+    with Lab(tmp_path) as lab, experiment(lab, title, configs=UNFLUSHED, loses=True) as trial:
         trial.load.wait_for_progress()
         lab.cut_power(*NODES)
         lab.restore_power(*NODES)

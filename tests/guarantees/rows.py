@@ -14,7 +14,7 @@ from cluster.errors import KafkaError
 from tests.guarantees.application import Application, until
 
 NODES = (1, 2, 3)
-FLUSHED = {"flush.messages": "1"}
+UNFLUSHED = {"flush.messages": str(2**63 - 1)}
 #: Longer than the controllers need for an election and for fencing.
 SLOW_START_S = 5
 #: The default of log.retention.check.interval.ms.
@@ -78,8 +78,8 @@ async def all_nodes_are_killed(site):
     await application.check()
 
 
-async def all_nodes_lose_power_with_flushing(site):
-    application = await started(site, FLUSHED)
+async def all_nodes_lose_power(site):
+    application = await started(site)
     await application.crash_in_a_transaction()
     await site.down(dict.fromkeys(NODES, "power"))
     site.up(1, 2)
@@ -88,8 +88,8 @@ async def all_nodes_lose_power_with_flushing(site):
     await in_sync(application)
 
 
-async def all_nodes_lose_power(site):
-    application = await started(site)
+async def all_nodes_lose_power_without_flushing(site):
+    application = await started(site, UNFLUSHED)
     await application.crash_in_a_transaction()
     on_one_disk = list(application.acknowledged)
     site.sync(1)
@@ -182,8 +182,8 @@ ROWS = (
     two_nodes_lose_power,
     all_nodes_are_killed,
     the_last_two_nodes_are_killed,
-    all_nodes_lose_power_with_flushing,
     all_nodes_lose_power,
+    all_nodes_lose_power_without_flushing,
     one_clock_is_days_ahead,
     one_clock_is_days_behind,
     one_file_has_wrong_settings,
@@ -201,8 +201,8 @@ WARNINGS = {
     two_nodes_lose_power: (f"{_FENCED} 2", f"{_FENCED} 3"),
     all_nodes_are_killed: (_RESTARTED,),
     the_last_two_nodes_are_killed: (f"{_FENCED} 1", _RESTARTED),
-    all_nodes_lose_power_with_flushing: (_RESTARTED,),
     all_nodes_lose_power: (_RESTARTED,),
+    all_nodes_lose_power_without_flushing: (_RESTARTED,),
     one_clock_is_days_ahead: (r"the clock of broker 1 is \d+ s ahead",),
     one_clock_is_days_behind: (r"the clock of broker 1 is \d+ s behind",),
     one_file_has_wrong_settings: ("log.retention.ms is '1' in the file of broker 1",),

@@ -665,9 +665,8 @@ class Observer:
             if place >= len(mirror.batches) or mirror.batches[place].data != batch.data:
                 lack = f"{mirror.where} lacks {batch.header.base_offset}"
                 return f"S9: {leader.mirror.where} commits up to {end}, {lack}"
-            # Each broker begins to flush the internal topics when it learns of a flushed topic.
-            is_flushed = leader.partition.config.group_commit and leader.partition.topic not in INTERNAL_TOPICS
-            if (is_flushed or member.partition.log.sync_state.is_flushed) and not mirror.is_durable(place):
+            is_flushed = leader.partition.config.group_commit or member.partition.log.sync_state.is_flushed
+            if is_flushed and not mirror.is_durable(place):
                 return (
                     f"S14: {leader.mirror.where} commits up to {end}, of which {mirror.where} would lose "
                     f"{batch.header.base_offset} with its power"

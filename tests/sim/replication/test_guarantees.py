@@ -16,7 +16,7 @@ from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceT
 from client.consumer.consumer import Consumer
 from client.producer.producer import Producer
 from cluster.ids import TopicPartition
-from tests.guarantees.rows import FLUSHED, NODES, ROWS, SLOW_START_S, in_sync, started, until_named_in
+from tests.guarantees.rows import NODES, ROWS, SLOW_START_S, UNFLUSHED, in_sync, started, until_named_in
 from tests.sim.replication.site import T0, Site
 from tests.sim.simulator import disk
 from tests.sim.simulator.disk import Medium
@@ -65,7 +65,7 @@ def test_no_outage_loses_an_order_that_a_replica_has_kept(number):
     keeps = [way in ("stop", "kill") or (way == "power" and topics == "flushed") for way in ways]
 
     async def story(site):
-        application, required = await started(site, FLUSHED if topics == "flushed" else {}), []
+        application, required = await started(site, {} if topics == "flushed" else UNFLUSHED), []
         # Each acknowledged record is on the last two nodes.
         keeps_all = any(keeps[1:])
         if not keeps_all:

@@ -169,8 +169,7 @@ class Registries(StoryCluster):
 
     async def power_cut_story(self, _):
         """All machines lose power at once, right after each registration."""
-        flushed = NewTopic(name="a", partitions=1, replication_factor=3, configs={"flush.messages": "1"})
-        await self.admin.create_topic(flushed)
+        await self.admin.create_topic(NewTopic(name="a", partitions=1, replication_factor=3))
         self.instances = [self._start(number) for number in range(2)]
         for instance in 2 * self.instances:
             await self._register(instance, "a", novelty=1)

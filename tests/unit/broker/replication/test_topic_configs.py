@@ -29,10 +29,12 @@ def test_a_codec_has_its_own_level() -> None:
         assert configs.log_config(MetadataImage(), "t").compression_level == level
 
 
-def test_the_topics_with_state_are_flushed_while_another_topic_is_and_the_schemas_always() -> None:
-    state_topics = (*INTERNAL_TOPICS, "_schemas", "__blumfeld_mirror", "_blumfeld_replays")
-    configs = TopicConfigs(BrokerProperties.of({}), 1)
-    for value, expected in (("2", {"_schemas"}), ("1", {"payments", *state_topics}), ("1000", {"_schemas"})):
-        image = MetadataImage(configs={(ResourceType.TOPIC, "payments"): {"flush.messages": value}})
-        topics = ("payments", "clicks", *state_topics)
+def test_every_topic_is_flushed_unless_it_or_the_brokers_set_another_value() -> None:
+    topics = ("payments", "clicks", *INTERNAL_TOPICS, "_schemas", "__blumfeld_mirror", "_blumfeld_replays")
+    for brokers, own, expected in (
+        ({}, "1000", set(topics) - {"payments"}),
+        ({"log.flush.interval.messages": "1000"}, "1", {"payments"}),
+    ):
+        configs = TopicConfigs(BrokerProperties.of(brokers), 1)
+        image = MetadataImage(configs={(ResourceType.TOPIC, "payments"): {"flush.messages": own}})
         assert {each for each in topics if configs.replication_config(image, each).group_commit} == expected

@@ -181,12 +181,11 @@ def test_described_values_match_the_log_config(tmp_path: Path) -> None:
     assert all(each.synonyms[0].source is each.source for each in shown.values())
 
 
-@pytest.mark.parametrize("flushed", [None, "1"])
 @pytest.mark.parametrize("own", [None, "7"])
 @pytest.mark.parametrize("topic", ["t", *sorted(SYSTEM_TOPICS)])
-def test_a_topic_is_described_as_flushed_if_its_log_is(topic, own, flushed):
-    set_values = {name: {"flush.messages": value} for name, value in ((topic, own), ("other", flushed)) if value}
-    image = cluster_image({name: [partition_image()] for name in (topic, "other")}, topic_configs=set_values)
+def test_a_topic_is_described_as_flushed_if_its_log_is(topic, own):
+    set_values = {topic: {"flush.messages": own}} if own else {}
+    image = cluster_image({topic: [partition_image()]}, topic_configs=set_values)
     properties = BrokerProperties.of({})
     configs = TopicConfigs(properties, BROKER_ID)
     entries = ConfigEntries(broker_id=BROKER_ID, properties=properties, topic_configs=configs)
