@@ -26,7 +26,7 @@ from broker.metadata.link.discovery import discover_cluster_id, wait_until_joine
 from broker.metadata.live_properties import LiveProperties
 from broker.metadata.setup import register_setup, setup_of
 from broker.metrics.cluster_metrics import cluster_metrics
-from broker.metrics.node_metrics import damage_metrics, replica_metrics
+from broker.metrics.node_metrics import damage_metrics, replica_metrics, sync_metrics
 from broker.metrics.tiering_metrics import tiering_metrics
 from broker.network.listener import SecurePort
 from broker.replication.manager import ReplicaManager
@@ -228,7 +228,9 @@ class BrokerServer:
     def metrics(self) -> Iterator[Metric]:
         """Yield the metrics of this broker."""
         if self._replicas is not None and self._maintenance is not None and self._services is not None:
+            replication = self._services.replication
             yield from replica_metrics(self._replicas)
+            yield from sync_metrics(replication.logs.files.journal, replication.peers.own_disk)
             yield from tiering_metrics(self._replicas, self._services.tiering)
             yield from damage_metrics(self._maintenance.repair, self._maintenance.scrubber)
         yield from self._listeners.metrics()

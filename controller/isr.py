@@ -121,6 +121,9 @@ def _check_eligibility(
 
 
 def _describe_change(leader: int, item: PartitionAlteration, partition: PartitionImage, isr: tuple[int, ...]) -> str:
+    if item.is_disk_slow:
+        slow = " and ".join(f"broker {member}" for member in partition.isr if member not in isr)
+        return f"{slow} left the ISR, because its disk is far slower than the others"
     if leader not in isr:
         cause = "its followers cannot reach it" if item.is_unreachable else "its log lacks records"
         return f"leader {leader} handed over, because {cause}"

@@ -69,6 +69,7 @@ class BrokerCoordinators:
         access: AccessControl | None,
         unsent_bytes: Callable[[], int],
         expiry_wall_ms: Callable[[int], int],
+        slowest_sync_ms: Callable[[], float],
     ) -> None:
         properties = config.properties
         peers = Peers(net=net, broker_id=config.node_id, images=controller, table=table)
@@ -97,7 +98,11 @@ class BrokerCoordinators:
         )
         markers = MarkerSender(broker_id=config.node_id, peers=peers, images=controller, clock=clock, spawner=spawner)
         self._transaction_context = TransactionContext(
-            _transaction_config(properties, agreed), producer_ids.fresh, markers, expiry_wall_ms=expiry_wall_ms
+            _transaction_config(properties, agreed),
+            producer_ids.fresh,
+            markers,
+            expiry_wall_ms=expiry_wall_ms,
+            slowest_sync_ms=slowest_sync_ms,
         )
         self._transactions = markers.coordinator = transaction_coordinator(
             replicas=replicas,

@@ -13,6 +13,7 @@ from broker.metadata.link.context import BrokerIdentity, LinkSettings
 from broker.peer_state.polling import Polling
 from broker.peer_state.table import PeerTable
 from broker.replication.applied_metadata import AppliedMetadata
+from broker.replication.disk_watch import DiskWatch
 from broker.replication.flusher import Flusher
 from broker.replication.follower_streams import FollowerStreams
 from broker.replication.group_commit import GroupCommit
@@ -86,6 +87,14 @@ class ReplicationParts:
             on_file=self._on_file,
             is_out_of_descriptors=lambda: process.storage.has_descriptor_errors,
         )
+        self._disk_watch = DiskWatch(
+            journal=logs.files.journal,
+            group_commit=self._group_commit,
+            peers=peers,
+            polling=self.polling,
+            clock=clock,
+            on_storage_error=process.storage.on_error,
+        )
         self.link = self._build_link(link_settings)
         self.failover = FailoverTracker(
             clock, self.link, self._next_change, partial(self.polling.wait_unless_current, self._next_change)
@@ -98,6 +107,8 @@ class ReplicationParts:
     def tasks(self) -> Tasks:
         yield "group-commit", self._group_commit.run()
         yield "journal-space", self._group_commit.free_journal()
+        yield "disk-speed", self._disk_watch.measure()
+        yield "disk-comparison", self._disk_watch.compare()
         yield "sync-states", self.replicas.configs.sync_states.run(self.flusher)
         yield "quick-views", self.polling.run_quick_rounds()
         yield "patient-views", self.polling.run_patient_rounds()

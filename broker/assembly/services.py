@@ -37,7 +37,7 @@ class ServiceParts:
         config, clock = process.config, process.clock
         replicas, link = replication.replicas, replication.link
         peers, witnesses = replication.peers, replication.witnesses
-        self._replication = replication
+        self.replication = replication
         self._coordinators = coordinators = BrokerCoordinators(
             config=config,
             topic_configs=process.configs,
@@ -51,6 +51,7 @@ class ServiceParts:
             access=process.access,
             unsent_bytes=lambda: connections.unsent_bytes,
             expiry_wall_ms=witnesses.expiry_wall_ms,
+            slowest_sync_ms=peers.slowest_sync_ms,
         )
         replicas.on_replica_opened.append(coordinators.find_leaderships)
         replication.on_image += [coordinators.on_image, lambda image: process.client_quotas.follow(image.client_quotas)]
@@ -98,7 +99,7 @@ class ServiceParts:
         )
 
     def tasks(self) -> Tasks:
-        polling, link = self._replication.polling, self._replication.link
+        polling, link = self.replication.polling, self.replication.link
         yield "periodic-views", polling.run_periodic_rounds(self._warnings)
         yield "controller-silence", polling.watch_controllers(link.heartbeat_overdue_ms, self._redirects.check)
         if self._logins.compares_users:
@@ -107,7 +108,7 @@ class ServiceParts:
             yield from self.tiering.tasks()
 
     def _notices(self, process: BrokerProcess, maintenance: MaintenanceParts) -> Steps[list[Notice]]:
-        parts, has_no_inodes = self._replication, maintenance.logs.has_no_inodes
+        parts, has_no_inodes = self.replication, maintenance.logs.has_no_inodes
         found = yield from find_notices(
             parts.replicas, parts.witnesses, parts.peers, process.live, self._setup, has_no_inodes=has_no_inodes
         )
@@ -121,7 +122,7 @@ class ServiceParts:
         return [*unloaded, *of_queues, *shortages, *of_disk, *self._logins.for_status(), *found]
 
     def _disk_notices(self, process: BrokerProcess) -> list[Notice]:
-        replicas, disk = self._replication.replicas, process.disk
+        replicas, disk = self.replication.replicas, process.disk
         if process.disk_watchdog.is_hung:
             return []
         try:
@@ -134,7 +135,7 @@ class ServiceParts:
         return [filling_disk(process.config.node_id, percent, largest_unlimited_topics(replicas.partitions()))]
 
     def _warnings(self) -> list[str]:
-        return self._replication.witnesses.warnings() + self._setup.for_log(self._replication.link.image)
+        return self.replication.witnesses.warnings() + self._setup.for_log(self.replication.link.image)
 
     def _table(self) -> ApiTable:
         """The coordinators and tiered storage have handlers in the table, and also send requests through it."""
@@ -147,10 +148,10 @@ class ServiceParts:
             broker_id=process.config.node_id,
             bucket=process.bucket,
             cache=process.objects,
-            replicas=self._replication.replicas,
-            controller=self._replication.link,
+            replicas=self.replication.replicas,
+            controller=self.replication.link,
             damaged_ranges=repair.damaged_ranges,
-            witnesses=self._replication.witnesses,
+            witnesses=self.replication.witnesses,
             clock=process.clock,
             rng=process.rng,
             spawner=process.spawner,

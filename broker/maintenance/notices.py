@@ -11,6 +11,7 @@ from broker.agreement.witnesses import Witnesses
 from broker.clocks import AgreedTime
 from broker.log.partition_log import PartitionLog
 from broker.maintenance.setup_notices import SetupNotices
+from broker.peer_state.disk_speed import DiskSpeed
 from broker.peer_state.table import PeerTable
 from broker.replication.manager import ReplicaManager
 from broker.replication.partition import Partition
@@ -56,6 +57,15 @@ def descriptor_shortage(broker_id: int) -> Notice:
     )
 
 
+def slow_disk(broker_id: int, speed: DiskSpeed) -> Notice:
+    text = f"within the last 30 s, each sync of broker {broker_id}'s disk took at least {speed.slow_ms:,.0f} ms"
+    if speed.faster_brokers:
+        text += ", far longer than on other brokers, so its replicas leave the ISRs unless writes need them"
+    else:
+        text += ", and each write waits for that"
+    return Notice(text, "check the disk, and what else uses it", is_problem=bool(speed.faster_brokers))
+
+
 def find_notices(
     replicas: ReplicaManager,
     witnesses: Witnesses,
@@ -81,7 +91,12 @@ def find_notices(
         "delete topics or other files on that file system, or move the broker to one with more inodes",
     )
     of_setup = [Notice(*each) for each in setup.for_status(replicas.image)]
-    return [*links, *differences, *of_setup, *overdue, *[inodes] * has_no_inodes]
+    notices = [*links, *differences, *of_setup, *overdue]
+    if has_no_inodes:
+        notices.append(inodes)
+    if peers.own_disk.slow_ms:
+        notices.append(slow_disk(broker_id, peers.own_disk))
+    return notices
 
 
 def _find_overdue(

@@ -6,9 +6,11 @@ Names that start with `kafka_` are those that Prometheus's JMX exporter gives Ka
 from collections.abc import Iterator, Mapping
 from typing import Final
 
+from broker.log.journal.journal import Journal
 from broker.maintenance.repair.loop import LogRepair
 from broker.maintenance.repair.scrubber import Scrubber
 from broker.metrics.disk_usage import largest_unlimited_topics
+from broker.peer_state.disk_speed import DiskSpeed
 from broker.replication.manager import ReplicaManager
 from broker.replication.partition import Partition
 from broker.replication.traffic import TrafficByTopic
@@ -63,6 +65,18 @@ def replica_metrics(replicas: ReplicaManager) -> Iterator[Metric]:
     )
     yield gauge(
         "blumfeld_disk_full", "1 while this broker refuses appends for lack of space.", int(replicas.is_disk_full)
+    )
+
+
+def sync_metrics(journal: Journal, speed: DiskSpeed) -> Iterator[Metric]:
+    yield counter("blumfeld_journal_syncs_total", "Syncs of the journal.", journal.sync_count)
+    yield counter(
+        "blumfeld_journal_sync_seconds_total", "Time that the syncs of the journal took.", journal.sync_total_ms / 1000
+    )
+    yield gauge(
+        "blumfeld_slow_sync_seconds",
+        "What a sync takes at least while the disk counts as slow, or 0.",
+        speed.slow_ms / 1000,
     )
 
 

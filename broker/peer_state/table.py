@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from broker.clocks import AgreedClock
+from broker.peer_state.disk_speed import DiskReport, DiskSpeed
 from broker.peer_state.lease import Lease
 from cluster.metadata.image import BrokerImage, MetadataImage
 from cluster.timeouts import ATTEMPT_MS, Timeouts
@@ -62,6 +63,9 @@ class PeerTable:
         self.image = image
         self.timeouts = timeouts
         self.lease = Lease(timeouts)
+        self.own_disk = DiskSpeed()
+        #: The last report of each other broker.
+        self.disks: dict[int, DiskReport] = {}
         self._brokers: dict[int, _Broker] = {}
         #: By node id. A controller's reading replaces that of its node's broker.
         self._readings: dict[int, _Reading] = {}
@@ -200,6 +204,20 @@ class PeerTable:
         since_ms = self.clock.now_ms() - RECENT_MS
         return [broker_id for broker_id, row in self._brokers.items() if row.heard_ms >= since_ms]
 
+    # The disks.
+
+    def faster_brokers(self) -> dict[int, frozenset[int]]:
+        """Return the brokers with far faster disks, for each broker that has any, including this one."""
+        faster = {each: report.faster_brokers for each, report in self.disks.items() if report.faster_brokers}
+        if self.own_disk.faster_brokers:
+            faster[self.broker_id] = self.own_disk.faster_brokers
+        return faster
+
+    def slowest_sync_ms(self) -> float:
+        """Return the longest time that a sync is known to take on an unfenced broker."""
+        others = (self.disks[each.broker_id].sync_ms for each in self.unfenced() if each.broker_id in self.disks)
+        return max(each or 0 for each in (self.own_disk.sync_ms, *others))
+
     # The clocks.
 
     def needs_controllers(self) -> bool:
@@ -221,6 +239,7 @@ class PeerTable:
         """All brokers and these controllers have sent their clocks or timed out. Forget all other nodes."""
         brokers = self.image().brokers
         self._brokers = {each: row for each, row in self._brokers.items() if each in brokers}
+        self.disks = {each: report for each, report in self.disks.items() if each in brokers}
         self._readings = {n: each for n, each in self._readings.items() if n in brokers or n in controller_ids}
         self.has_asked = True
         self._agree_on_clock()

@@ -48,12 +48,19 @@ class GroupCommit:
         self._due: dict[Partition, OnSynced] = {}
         #: The replicas that are being flushed, each with the request that has arrived meanwhile.
         self._flushing: dict[Partition, OnSynced | None] = {}
+        #: For one task that measures the disk.
+        self.began_syncs = Wakeup()
         self._round_due, self._round_synced, self._freeing_due = Wakeup(), Wakeup(), Wakeup()
 
     def request(self, partition: Partition, on_synced: OnSynced = _notify_leaders) -> None:
         """Schedule a sync, and return at once. This replaces a request for the same replica that has not begun."""
         self._due[partition] = on_synced
         self._round_due.set()
+
+    @property
+    def is_flushing(self) -> bool:
+        """Whether a log is being synced without the journal."""
+        return bool(self._flushing)
 
     async def run(self) -> None:
         while True:
@@ -91,6 +98,8 @@ class GroupCommit:
                 plans[partition] = plan
             else:
                 self._start_flush(partition, on_synced)
+        if len(durable) < len(due):
+            self.began_syncs.set()
         if durable:
             _notify(durable, due)
         return plans

@@ -5,7 +5,7 @@ Until then the high watermark waits for the *maximal* ISR, the union of the old 
 a type. Broker ids are sorted. Sources: KIP-497, KIP-841, KIP-903, KIP-966.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
 from cluster.metadata.image import PartitionImage
@@ -76,6 +76,10 @@ class Streamless(NamedTuple):
 
 
 NO_STREAMLESS: Final = Streamless(frozenset(), 0)
+
+#: For each broker with a slow disk, the brokers whose disks are far faster.
+FasterBrokers = Mapping[int, frozenset[int]]
+NO_SLOW_DISKS: Final[FasterBrokers] = {}
 
 
 def committed_epoch(isr: IsrState) -> int:

@@ -101,10 +101,11 @@ class IsrUpdater:
             each for each, broker in image.brokers.items() if broker.active and not self._has_stream(each)
         )
         proposals, streamless = [], Streamless(frozenset(without_stream), self._peers.alive_since_ms())
+        faster = self._peers.faster_brokers()
         # Idle partitions need no ISR change.
         for leadership in tuple(self._replicas.active_leaderships.leaderships):
             proposal = leadership.decide_isr(
-                now_ms, lambda broker, epoch: _joinable(image, broker, epoch), epochs, streamless
+                now_ms, lambda broker, epoch: _joinable(image, broker, epoch), epochs, streamless, faster
             )
             if proposal is not None:
                 proposals.append((leadership, proposal))

@@ -15,8 +15,10 @@ from broker.replication import takeover
 from broker.replication.config import ReplicationConfig
 from broker.replication.full_disks import FullDisks, may_use_reserve
 from broker.replication.isr import (
+    NO_SLOW_DISKS,
     NO_STREAMLESS,
     CommittedIsr,
+    FasterBrokers,
     PendingExpand,
     Streamless,
     advanced_high_watermark,
@@ -419,14 +421,16 @@ class Leadership:
         joinable: Callable[[int, int], bool],
         broker_epochs: Mapping[int, int],
         streamless: Streamless = NO_STREAMLESS,
+        faster: FasterBrokers = NO_SLOW_DISKS,
     ) -> PartitionAlteration | None:
         """Return the ISR change that is due, or None. The same change is returned until it gets a response.
 
         `joinable(broker_id, broker_epoch)` says whether a broker's current incarnation may be in an ISR (KIP-841).
         """
         limit_ms = now_ms - self._config.replica_lag_time_max_ms
+        too_slow = self.role.too_slow(faster, self.min_isr, now_ms) if faster and self._config.group_commit else ()
         proposal = self.role.decide_isr(
-            self._key, self.log, limit_ms, joinable, broker_epochs, streamless, self.min_isr
+            self._key, self.log, limit_ms, joinable, broker_epochs, streamless, self.min_isr, too_slow
         )
         if isinstance(self.role.isr, PendingExpand) and self.role.isr.joining == self._image.replicas[0]:
             self._expects_election_until_ms = now_ms + PREFERRED_ELECTION_MS

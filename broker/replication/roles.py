@@ -13,6 +13,7 @@ from typing import Final
 from broker.log.partition_log import PartitionLog
 from broker.replication.isr import (
     CommittedIsr,
+    FasterBrokers,
     IsrState,
     PendingExpand,
     PendingShrink,
@@ -292,6 +293,21 @@ class LeaderRole:
             for waiter in expired:
                 waiter.complete(ErrorCode.REQUEST_TIMED_OUT)
 
+    def too_slow(self, faster: FasterBrokers, min_isr: int, now_ms: int) -> tuple[int, ...]:
+        """Return the replicas whose disks are far slower than those of `min_isr` members of the ISR.
+
+        A member without a stream makes no replica leave. It keeps one out for a moment, as after a change of leader.
+        """
+        members = self.isr.isr
+        since_ms = {broker: each.disconnected_since_ms for broker, each in self.followers.items()}
+        connected = {each for each in members if since_ms.get(each) is None}
+        expected = {each for each in members if now_ms - (since_ms.get(each) or now_ms) <= DISCONNECTED_MS}
+        return tuple(
+            broker
+            for broker, others in sorted(faster.items())
+            if len(others & (connected if broker in members else expected)) >= min_isr
+        )
+
     def decide_isr(
         self,
         key: TopicIdPartition,
@@ -301,6 +317,7 @@ class LeaderRole:
         broker_epochs: Mapping[int, int],
         streamless: Streamless,
         min_isr: int,
+        too_slow: tuple[int, ...],
     ) -> PartitionAlteration | None:
         """See `Leadership.decide_isr`. A follower lags if it was last caught up before `limit_ms`.
 
@@ -311,12 +328,15 @@ class LeaderRole:
         assert self.proposal is None, "one ISR change is pending at a time"
         committed = self.isr
         pending: PendingExpand | PendingShrink
-        joining = self._joining(committed, joinable, log.high_watermark, limit_ms)
+        joining = self._joining(committed, joinable, log.high_watermark, limit_ms, too_slow)
+        slow_member = next((each for each in too_slow if each in committed.isr), None)
         hands_over, self.hands_over = self.hands_over, False
         needed = self._needed_without_stream(committed, streamless, min_isr)
         is_unreachable = bool(needed) and max(needed.values()) <= streamless.alive_since_ms
         if (hands_over or is_unreachable) and len(committed.isr) > 1:
-            pending = PendingShrink(committed=committed, leaving=(self.broker_id,))
+            pending, slow_member = PendingShrink(committed=committed, leaving=(self.broker_id,)), None
+        elif slow_member is not None:
+            pending = PendingShrink(committed=committed, leaving=(slow_member,))
         elif joining is not None:
             pending = PendingExpand(committed=committed, joining=joining)
         else:
@@ -338,6 +358,7 @@ class LeaderRole:
                 for broker in pending.proposed
             ),
             is_unreachable=is_unreachable,
+            is_disk_slow=slow_member is not None,
         )
         return self.proposal
 
@@ -351,11 +372,17 @@ class LeaderRole:
         return since_ms if len(committed.isr) - len(since_ms) < min_isr else {}
 
     def _joining(
-        self, committed: CommittedIsr, joinable: Callable[[int, int], bool], high_watermark: int, limit_ms: int
+        self,
+        committed: CommittedIsr,
+        joinable: Callable[[int, int], bool],
+        high_watermark: int,
+        limit_ms: int,
+        too_slow: tuple[int, ...],
     ) -> int | None:
         for broker, progress in self.followers.items():
             if (
                 broker not in committed.isr
+                and broker not in too_slow
                 # Differs from Kafka: a follower that would be removed again at once does not join.
                 and progress.caught_up_ms >= limit_ms
                 and may_join(progress.end_offset, high_watermark, self.epoch_start_offset)

@@ -259,6 +259,8 @@ class PartitionAlteration:
     recovery_state: RecoveryState = RecoveryState.RECOVERED
     #: Whether the leader leaves the ISR because its followers cannot reach it.
     is_unreachable: bool = False
+    #: Whether the replica that leaves the ISR does so because its disk is slow. It changes only the records' cause.
+    is_disk_slow: bool = False
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

@@ -820,7 +820,7 @@ class IsrMember(_message.Message):
     def __init__(self, broker_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ...) -> None: ...
 
 class PartitionAlteration(_message.Message):
-    __slots__ = ("topic_id", "partition", "leader_epoch", "partition_epoch", "isr", "recovery_state", "is_unreachable")
+    __slots__ = ("topic_id", "partition", "leader_epoch", "partition_epoch", "isr", "recovery_state", "is_unreachable", "is_disk_slow")
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
@@ -828,6 +828,7 @@ class PartitionAlteration(_message.Message):
     ISR_FIELD_NUMBER: _ClassVar[int]
     RECOVERY_STATE_FIELD_NUMBER: _ClassVar[int]
     IS_UNREACHABLE_FIELD_NUMBER: _ClassVar[int]
+    IS_DISK_SLOW_FIELD_NUMBER: _ClassVar[int]
     topic_id: bytes
     partition: int
     leader_epoch: int
@@ -835,7 +836,8 @@ class PartitionAlteration(_message.Message):
     isr: _containers.RepeatedCompositeFieldContainer[IsrMember]
     recovery_state: int
     is_unreachable: bool
-    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., partition_epoch: _Optional[int] = ..., isr: _Optional[_Iterable[_Union[IsrMember, _Mapping]]] = ..., recovery_state: _Optional[int] = ..., is_unreachable: bool = ...) -> None: ...
+    is_disk_slow: bool
+    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., partition_epoch: _Optional[int] = ..., isr: _Optional[_Iterable[_Union[IsrMember, _Mapping]]] = ..., recovery_state: _Optional[int] = ..., is_unreachable: bool = ..., is_disk_slow: bool = ...) -> None: ...
 
 class AlterPartitions(_message.Message):
     __slots__ = ("broker_id", "broker_epoch", "partitions")

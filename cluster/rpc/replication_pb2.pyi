@@ -153,11 +153,25 @@ class Refusal(_message.Message):
     def __init__(self, handle: _Optional[int] = ..., error_code: _Optional[int] = ..., diverging_epoch: _Optional[int] = ..., diverging_end_offset: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., removals: _Optional[_Union[Removals, _Mapping]] = ..., producers: _Optional[bytes] = ..., cause: _Optional[_Union[Refusal.Cause, str]] = ..., segment_base_offsets: _Optional[_Iterable[int]] = ..., epochs: _Optional[_Iterable[_Union[Span, _Mapping]]] = ..., high_watermark: _Optional[int] = ...) -> None: ...
 
 class ReadViewRequest(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("broker_id", "disk")
+    BROKER_ID_FIELD_NUMBER: _ClassVar[int]
+    DISK_FIELD_NUMBER: _ClassVar[int]
+    broker_id: int
+    disk: DiskView
+    def __init__(self, broker_id: _Optional[int] = ..., disk: _Optional[_Union[DiskView, _Mapping]] = ...) -> None: ...
+
+class DiskView(_message.Message):
+    __slots__ = ("sync_ms", "slow_ms", "faster_brokers")
+    SYNC_MS_FIELD_NUMBER: _ClassVar[int]
+    SLOW_MS_FIELD_NUMBER: _ClassVar[int]
+    FASTER_BROKERS_FIELD_NUMBER: _ClassVar[int]
+    sync_ms: float
+    slow_ms: float
+    faster_brokers: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, sync_ms: _Optional[float] = ..., slow_ms: _Optional[float] = ..., faster_brokers: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class BrokerView(_message.Message):
-    __slots__ = ("broker_id", "wall_ms", "metadata_offset", "settings", "is_out_of_descriptors")
+    __slots__ = ("broker_id", "wall_ms", "metadata_offset", "settings", "is_out_of_descriptors", "disk")
     class SettingsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -170,9 +184,11 @@ class BrokerView(_message.Message):
     METADATA_OFFSET_FIELD_NUMBER: _ClassVar[int]
     SETTINGS_FIELD_NUMBER: _ClassVar[int]
     IS_OUT_OF_DESCRIPTORS_FIELD_NUMBER: _ClassVar[int]
+    DISK_FIELD_NUMBER: _ClassVar[int]
     broker_id: int
     wall_ms: int
     metadata_offset: int
     settings: _containers.ScalarMap[str, str]
     is_out_of_descriptors: bool
-    def __init__(self, broker_id: _Optional[int] = ..., wall_ms: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., settings: _Optional[_Mapping[str, str]] = ..., is_out_of_descriptors: bool = ...) -> None: ...
+    disk: DiskView
+    def __init__(self, broker_id: _Optional[int] = ..., wall_ms: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., settings: _Optional[_Mapping[str, str]] = ..., is_out_of_descriptors: bool = ..., disk: _Optional[_Union[DiskView, _Mapping]] = ...) -> None: ...

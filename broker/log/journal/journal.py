@@ -42,7 +42,9 @@ class Journal:
         #: _erased <= _obsolete <= _start <= _end <= _erased + _size
         self._obsolete = self._erased = 0
         #: The sync of each round beyond `_synced`, and the end of that round.
-        self._syncs: deque[tuple[Job[None], int]] = deque()
+        self._syncs: deque[tuple[Job[float], int]] = deque()
+        self.sync_count, self.sync_total_ms = 0, 0.0
+        self._fastest_sync_ms: float | None = None
         #: For each covered file, the position of its last round.
         self._covered: dict[str, int] = {}
         #: The same for the directories of covered files whose names may not be durable.
@@ -78,7 +80,7 @@ class Journal:
 
     # --- Writing
 
-    def write(self, writes: Sequence[Write]) -> Job[None]:
+    def write(self, writes: Sequence[Write]) -> Job[float]:
         """Write a round, and return its sync. The round is durable once that is done and `check_syncs` has returned."""
         file, position = self._file, self._end
         if file is None:
@@ -105,10 +107,25 @@ class Journal:
         syncs = self._syncs
         while syncs and syncs[0][0].done():
             try:
-                syncs[0][0].finish()
+                duration_ms = syncs[0][0].finish()
             except OSError as error:
                 raise SyncFailed(*error.args) from error
             self._synced = syncs.popleft()[1]
+            self.sync_count += 1
+            self.sync_total_ms += duration_ms
+            if self._fastest_sync_ms is None or duration_ms < self._fastest_sync_ms:
+                self._fastest_sync_ms = duration_ms
+
+    @property
+    def running_sync(self) -> Job[float] | None:
+        """The oldest sync that is not done."""
+        return next((job for job, _ in self._syncs if not job.done()), None)
+
+    def take_fastest_sync_ms(self) -> float | None:
+        """Return the shortest duration of the syncs that have ended since the last call."""
+        self.check_syncs()
+        fastest_ms, self._fastest_sync_ms = self._fastest_sync_ms, None
+        return fastest_ms
 
     # --- Freeing
 

@@ -13,7 +13,6 @@ from collections import Counter, deque
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
-from functools import partial
 from typing import Any, Final
 
 from cluster.seams import Buffer, Unreadable, WouldBlock
@@ -498,7 +497,14 @@ class SimFile:
     def start_sync(self) -> SimJob:
         inode = self._used()
         self._disk.on_change()
-        return SimJob(self._disk, partial(self._sync, inode, inode.changes), self._disk.started_syncs)
+        loop, up_to = asyncio._get_running_loop(), inode.changes
+        started_s = loop.time() if loop else 0
+
+        def sync() -> float:
+            self._sync(inode, up_to)
+            return 1000 * (loop.time() - started_s) if loop else 0
+
+        return SimJob(self._disk, sync, self._disk.started_syncs)
 
     async def write_back(self, length: int, offset: int) -> None:
         """Only take time: data that is written back may or may not survive a power cut."""

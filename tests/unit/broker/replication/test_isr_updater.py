@@ -26,7 +26,7 @@ class ProposingPartition:
         self.partition = number
         self.answers = []
 
-    def decide_isr(self, now_ms, joinable, epochs, streamless):
+    def decide_isr(self, now_ms, joinable, epochs, streamless, faster):
         if self.answers:
             return None
         return PartitionAlteration(
