@@ -53,8 +53,8 @@ class Flusher:
             return error
         return None
 
-    async def flush_log(self, log: PartitionLog, *, sealed_only: bool = False) -> None:
-        """Like `flush`. If the log is closed meanwhile, its partition was deleted and it is skipped."""
+    async def flush_log(self, log: PartitionLog, *, sealed_only: bool = False, records_only: bool = False) -> None:
+        """Like `flush`; see `PartitionLog.flush_plan`. A log that is closed meanwhile was deleted, and is skipped."""
         target_offset = log.flush_end_offset(sealed_only)
         sync_lock = self._locks.setdefault(log, _SyncLock())
         sync_lock.count += 1
@@ -67,7 +67,7 @@ class Flusher:
                         for _ in range(backlog // WRITE_BACK_BYTES):
                             await self.write_back(log)
                         if not log.closed:
-                            await self._execute(log, log.flush_plan(sealed_only=sealed_only))
+                            await self._execute(log, log.flush_plan(sealed_only=sealed_only, records_only=records_only))
         finally:
             sync_lock.count -= 1
             if not sync_lock.count:

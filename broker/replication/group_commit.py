@@ -109,8 +109,9 @@ class GroupCommit:
         self._spawner.spawn(self._flush(partition, on_synced), "flush-log")
 
     async def _flush(self, partition: Partition, on_synced: OnSynced) -> None:
+        later: OnSynced | None
         try:
-            await self._flusher.flush_log(partition.log)
+            await self._flusher.flush_log(partition.log, records_only=True)
         except OSError as error:
             self._on_storage_error(error)
             await self._clock.sleep_ms(RETRY_MS)

@@ -54,7 +54,7 @@ def size_of_write(write: Write) -> int:
 
 
 def render_round(journal_id: Uuid, header: Header, writes: Iterable[Write]) -> bytes:
-    parts = []
+    parts: list[bytes] = []
     for path, position, data in writes:
         parts += (_WRITE.pack(len(path), position, len(data)), path.encode("ascii"), data)
     body = b"".join(parts)

@@ -1,7 +1,7 @@
 """Writes Kafka's two small files of a log: the leader epoch checkpoint and partition.metadata.
 
-The catalog has the same facts, so only tools, earlier releases and the importer read these files. The log's next flush
-syncs them.
+The catalog has the same facts, so only tools, earlier releases and the importer read these files. A periodic flush or
+the shutdown syncs them, and no acknowledgement waits for that.
 """
 
 from functools import partial
@@ -63,7 +63,7 @@ class SmallFiles:
             write = partial(replace_file, self._files.disk, path, render_epochs(entries), durable=False)
             self._epochs_job = self._files.defer(self._directory, (path,), write)
             self.epochs_on_disk = entries
-            self._unsynced.add_path(path)
+            self._unsynced.add_small_file(path)
         self._epochs_checked = state
 
     def write_metadata(self) -> None:

@@ -58,6 +58,8 @@ class Unsynced:
         #: For each file or directory that needs a sync, the number of its last change.
         self.paths: dict[str, int] = {}
         self.directories: dict[str, int] = {}
+        #: The same for Kafka's small files, which no acknowledgement needs once the catalog has the log.
+        self.small_files: dict[str, int] = {}
         self._changes = 0
         #: The number of the last change that a replay of appends cannot repeat, or 0 once that change is flushed.
         self.unrepeatable_change = 0
@@ -80,7 +82,8 @@ class Unsynced:
             self.require_flush()
         if not recovery_point:
             self.add_directory(names.ROOT)
-            self.add_path(f"{self._directory}/{names.PARTITION_METADATA}")
+            self.add_directory(self._directory)
+            self.add_small_file(f"{self._directory}/{names.PARTITION_METADATA}")
         elif not is_clean:
             self.add_directory(self._directory)
             # It may have been truncated to the recovery point and sealed, without a sync in between.
@@ -111,6 +114,10 @@ class Unsynced:
         self._changes += 1
         self.paths[path] = self._changes
         self.directories[self._directory] = self._changes
+
+    def add_small_file(self, path: str) -> None:
+        self._changes += 1
+        self.small_files[path] = self._changes
 
     def add_directory(self, directory: str) -> None:
         self._changes += 1
@@ -143,14 +150,23 @@ class Unsynced:
         self.end_flush()
         self.is_flushing = True
 
-    def plan(self, end_offset: int, jobs: tuple[Job[None], ...], generation: int, *, sealed_only: bool) -> FlushPlan:
+    def plan(
+        self, end_offset: int, jobs: tuple[Job[None], ...], generation: int, *, sealed_only: bool, records_only: bool
+    ) -> FlushPlan:
+        """`records_only` leaves out what the catalog has made durable: the small files' facts and the log's name."""
         active = () if sealed_only else (self._segments.active,)
+        paths, directories = dict(self.paths), dict(self.directories)
+        if records_only:
+            directories.pop(names.ROOT, None)
+        elif self.small_files:
+            paths |= self.small_files
+            directories[self._directory] = self._changes
         return FlushPlan(
             end_offset=end_offset,
             jobs=jobs,
             files=tuple([segment.keep_open() for segment in (*self.sealed, *active)]),
-            paths=tuple(self.paths),
-            directories=tuple(self.directories),
+            paths=tuple(paths),
+            directories=tuple(directories),
             sizes=tuple((segment, segment.size, segment.next_offset) for segment in (*self.sealed, *active)),
             is_sealed_only=sealed_only,
             changes=self._changes,
@@ -168,8 +184,9 @@ class Unsynced:
             self.has_truncation = False
             if self.unrepeatable_change <= plan.changes:
                 self.unrepeatable_change = 0
-        for waiting in (self.paths, self.directories):
-            for path in [path for path, change in waiting.items() if change <= plan.changes]:
+        synced = {*plan.paths, *plan.directories}
+        for waiting in (self.paths, self.small_files, self.directories):
+            for path in [path for path, change in waiting.items() if change <= plan.changes and path in synced]:
                 del waiting[path]
         for segment, size, next_offset in plan.sizes:
             segment.on_synced(size, next_offset)

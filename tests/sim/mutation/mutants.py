@@ -82,7 +82,7 @@ from tests.sim.injection.schedule import LastingKind
 from tests.sim.lasting import mutants as lasting
 from tests.sim.mutation import access_mutants as access
 from tests.sim.mutation import balancing_mutants as balancing
-from tests.sim.mutation import killing_seeds, protection_mutants
+from tests.sim.mutation import journal_mutants, killing_seeds, protection_mutants
 from tests.sim.mutation import mirroring_mutants as mirroring
 from tests.sim.mutation import storage_mutants as storage
 from tests.sim.mutation import streams_mutants as streams
@@ -739,6 +739,9 @@ def a_dead_letter_copies_the_first_record_of_its_batch(patch: Patch) -> None:
     patch.setattr(DeadLetterWriter, "_read_batch", first_for_all)
 
 
+_JOURNAL: Final = "tests/unit/broker/log/test_journal.py"
+_JOURNAL_CRASHES: Final = f"{_JOURNAL}::test_a_crash_at_any_disk_call_keeps_what_is_acknowledged_and_revives_nothing"
+
 MUTANTS: Final = (
     Mutant(a_burst_counts_batches_for_records, ("inconsistent-offsets",)),
     Mutant(a_controller_without_a_vote_says_that_it_has_joined, test="tests/sim/replication/test_start.py"),
@@ -757,6 +760,33 @@ MUTANTS: Final = (
     Mutant(
         read_positions_outlive_a_truncation,
         test="tests/unit/broker/log/test_reads.py::test_reads_stay_right_after_a_truncation",
+    ),
+    Mutant(journal_mutants.a_round_is_not_synced, ("S14",)),
+    Mutant(journal_mutants.a_checkpoint_syncs_no_file, test=_JOURNAL_CRASHES),
+    Mutant(journal_mutants.the_journal_is_not_replayed, test=_JOURNAL_CRASHES),
+    Mutant(journal_mutants.a_truncation_does_not_wait_for_the_journal, test=_JOURNAL_CRASHES),
+    Mutant(journal_mutants.a_removal_does_not_wait_for_the_journal, test=_JOURNAL_CRASHES),
+    Mutant(journal_mutants.the_journal_takes_appends_after_a_roll_or_a_truncation, test=_JOURNAL_CRASHES),
+    Mutant(journal_mutants.the_catalog_takes_journaled_records_for_synced, test=_JOURNAL_CRASHES),
+    Mutant(
+        journal_mutants.obsolete_rounds_keep_their_bytes,
+        test=f"{_JOURNAL}::test_the_journal_keeps_no_byte_of_removed_segments",
+    ),
+    Mutant(
+        journal_mutants.a_damaged_journal_counts_as_whole,
+        test=f"{_JOURNAL}::test_a_torn_end_is_normal_but_earlier_damage_ends_the_claim_to_be_flushed",
+    ),
+    Mutant(
+        journal_mutants.a_failed_sync_of_a_round_is_forgotten,
+        test=f"{_JOURNAL}::test_a_failed_sync_of_a_round_is_never_retried",
+    ),
+    Mutant(
+        journal_mutants.rounds_leave_no_space_for_a_checkpoint,
+        test=f"{_JOURNAL}::test_a_full_journal_on_a_full_disk_accepts_a_deletion",
+    ),
+    Mutant(
+        journal_mutants.a_shutdown_leaves_the_journal,
+        test=f"{_JOURNAL}::test_only_a_crash_leaves_a_journal_and_a_line_that_earlier_releases_refuse",
     ),
     Mutant(names_of_new_files_are_not_synced, ("S14", "S23")),
     Mutant(

@@ -70,7 +70,7 @@ def sync(directory, log):
             journal.check_syncs()
             log.mark_journaled(plan)
         else:
-            directory.flush(log, log.flush_plan())
+            directory.flush(log, log.flush_plan(records_only=True))
 
 
 def free(journal):
@@ -234,6 +234,17 @@ def test_small_writes_take_one_sync_each_from_the_first_on():
         sync(machine.directory, log)
         assert machine.medium.syncs == before + 1
     assert read_values(restart_without_unsynced_data(machine)) == [b"value"] * 3
+
+
+def test_a_flush_for_an_acknowledgement_syncs_no_small_file_and_the_shutdown_does():
+    machine, log = journaled_machine(count=0)
+    for epoch in range(3):
+        before = machine.medium.syncs
+        append(log, b"value", epoch)
+        machine.directory.flush(log, log.flush_plan(records_only=True))
+        assert machine.medium.syncs == before + 1
+    machine.directory.close(1)
+    assert machine.medium.durable(f"{PARTITION}/{names.LEADER_EPOCH_CHECKPOINT}", 0, 100) == b"0\n3\n0 0\n1 1\n2 2\n"
 
 
 @pytest.mark.parametrize(("page", "kept", "is_known_complete"), [(3, 2, True), (2, 1, False), (1, 0, False)])
