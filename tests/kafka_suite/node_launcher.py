@@ -27,6 +27,7 @@ KAFKAS_DEFAULTS = {
     "broker": {
         "authorizer.class.name": "",
         "blumfeld.allow.unauthenticated": "true",
+        "log.flush.interval.messages": str(2**63 - 1),
         "log.retention.hours": "168",
         "offsets.retention.minutes": "10080",
         "blumfeld.share.kafka.defaults.enable": "true",

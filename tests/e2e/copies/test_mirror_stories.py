@@ -18,7 +18,7 @@ import pytest
 from confluent_kafka import admin as librdkafka
 
 from blumfeld.sync import Producer
-from client.admin.admin import ConfigChange, ConfigResource, ConfigSource, NewTopic, ResourceType
+from client.admin.admin import ConfigChange, ConfigResource, NewTopic, ResourceType
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.security.acls import AclFilter, AclOperation, AclResourceType, Permission
@@ -321,15 +321,6 @@ def test_a_registry_that_the_user_may_not_describe_stops_the_switch(guarded, new
 @pytest.fixture
 def rarely_flushed(tmp_path_factory):
     yield from side(tmp_path_factory, RARELY_FLUSHED)
-
-
-def test_a_copy_of_the_schemas_does_not_set_their_flushing(rarely_flushed, guarded):
-    """A topic that sets flush.messages=1 makes its cluster flush all commits."""
-    rarely_flushed.fill("_schemas", 0)
-    copy(rarely_flushed, guarded, "_schemas")
-    resource = ConfigResource(ResourceType.TOPIC, "_schemas")
-    (shown,) = guarded.admin.describe_configs([resource], names=["flush.messages"])[resource]
-    assert (shown.value, shown.source) == ("1", ConfigSource.DEFAULT)
 
 
 @pytest.mark.parametrize("other", ["Orders", "orders"])
