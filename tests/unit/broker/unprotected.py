@@ -18,6 +18,9 @@ from broker.replication.partition import Partition
 from tests.fakes.clocks import LoopClock
 from tests.unit.controller.fakes import Spawner
 
+#: For brokers that run no group commit, without which a flushed record is never committed.
+UNFLUSHED = {"log.flush.interval.messages": str(2**63 - 1)}
+
 group_context = partial(GroupContext, may_describe_topic=None)
 apis = partial(
     build_apis, redirects=None, failover=None, access=None, read_stores=None, repair=None, is_disk_hung=lambda: False

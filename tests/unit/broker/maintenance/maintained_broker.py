@@ -27,7 +27,11 @@ from tests.unit.broker.log.logs import NOW
 from tests.unit.broker.peer_state.rig import peer_table
 from tests.unit.controller.fakes import Spawner
 
-SETTINGS = {"log.cleanup.policy": "compact", "log.segment.bytes": "600", "log.cleaner.backoff.ms": "100"}
+SETTINGS = unprotected.UNFLUSHED | {
+    "log.cleanup.policy": "compact",
+    "log.segment.bytes": "600",
+    "log.cleaner.backoff.ms": "100",
+}
 PROPERTIES = BrokerProperties.of(SETTINGS)
 TOPIC_ID = Uuid(b"t" * 16)
 

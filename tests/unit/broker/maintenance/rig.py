@@ -34,6 +34,7 @@ from tests.unit.controller.fakes import Spawner
 NAME = TopicPartition("t", 0)
 PROPERTIES = BrokerProperties.of(
     {
+        **unprotected.UNFLUSHED,
         "log.segment.bytes": "1024",
         "log.index.interval.bytes": "200",
         "log.retention.ms": "-1",

@@ -16,6 +16,7 @@ from cluster.ids import TopicPartition
 from cluster.metadata.records import PartitionRecord, RemoveTopicRecord
 from cluster.metadata.topic_names import INTERNAL_TOPICS
 from tests.fakes.virtual_loop import run
+from tests.unit.broker import unprotected
 from tests.unit.broker.log.cleaner.compacted import final_state, keyed
 from tests.unit.broker.log.logs import NOW
 from tests.unit.broker.maintenance.maintained_broker import (
@@ -165,7 +166,7 @@ def test_a_failed_assertion_in_a_compaction_ends_its_task(tmp_path):
 
 def test_compaction_can_be_switched_off(tmp_path: Path) -> None:
     async def scene() -> None:
-        house = House(tmp_path, BrokerProperties.of({"log.cleaner.enable": "false"}))
+        house = House(tmp_path, BrokerProperties.of(unprotected.UNFLUSHED | {"log.cleaner.enable": "false"}))
         await house.keeper.compactor.run()
 
     run(scene)
