@@ -5,7 +5,16 @@ from typing import Final
 import click
 
 from cli import failures
-from cli.options import HELP_OPTIONS, Target, format_option, in_doubt_option, parse_assignments, target_options
+from cli.options import (
+    HELP_OPTIONS,
+    Target,
+    audience_option,
+    format_option,
+    in_doubt_option,
+    parse_assignments,
+    superseded_option,
+    target_options,
+)
 
 _STATES: Final = (
     "Stable",
@@ -142,10 +151,16 @@ def config(name: str, changes: tuple[tuple[str, str], ...], resets: tuple[str, .
 @group.command()
 @click.argument("name", metavar="GROUP")
 @click.option("--dry-run", is_flag=True, help="Count the dead letters without sending them.")
+@audience_option
 @in_doubt_option
+@superseded_option
 @target_options
-def redrive(name: str, dry_run: bool, target: Target, in_doubt: str | None = None) -> None:
+def redrive(
+    name: str, dry_run: bool, target: Target, audience: str | None, in_doubt: str | None, superseded: str | None
+) -> None:
     """Send the dead letters of a share group back to their queues. A second run sends only the new ones.
+
+    If other groups read a queue's topic, the command asks, or without a terminal needs --for.
 
     \b
       blumfeld group redrive workers --dry-run
@@ -153,7 +168,7 @@ def redrive(name: str, dry_run: bool, target: Target, in_doubt: str | None = Non
     """
     from cli.group import redriving
 
-    failures.run(redriving.redrive(target, name, dry_run=dry_run, in_doubt=in_doubt))
+    redriving.redrive(target, name, dry_run=dry_run, in_doubt=in_doubt, audience=audience, superseded=superseded)
 
 
 @group.command()

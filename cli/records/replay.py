@@ -1,18 +1,21 @@
 """`blumfeld replay`: sends dead letters back to their origins, or copies a selection of records to another topic."""
 
 import gc
-import sys
-from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
 import click
 
-from cli import failures
-from cli.options import HELP_OPTIONS, in_doubt_option, partitions_option, target_options
+from cli.options import (
+    HELP_OPTIONS,
+    audience_option,
+    in_doubt_option,
+    partitions_option,
+    superseded_option,
+    target_options,
+)
 from cli.records.filters import filter_options
 from cli.schema.options import registry_options
-from cli.terminal import echo
 from client.schemas.records.decodings import DECODINGS
 from tools.positions import Position, PositionError, parse_position
 from tools.registry_target import RegistryTarget
@@ -20,7 +23,6 @@ from tools.registry_target import RegistryTarget
 if TYPE_CHECKING:
     from tools.search.selection import Selection
 
-_AUDIENCES: Final = click.Choice(("failed-group", "all-groups"))
 #: More than the objects of one poll, which have no cycles. With the default, the collector visits each several times.
 _GC_THRESHOLD: Final = 50_000
 
@@ -38,12 +40,7 @@ def _position(ctx: click.Context, param: click.Parameter, value: str | None) -> 
 @click.argument("topic")
 @click.option("--send", is_flag=True, help="Send the records.  [default: only show what would be sent, and where]")
 @click.option("--to", metavar="TOPIC", help="Copy the records to this topic.  [default: each dead letter's origin]")
-@click.option(
-    "--for",
-    "audience",
-    type=_AUDIENCES,
-    help="Which groups process a replayed record.  [default: the failed group; ask if other groups read the topic]",
-)
+@audience_option
 @click.option("--error", "errors", multiple=True, metavar="TEXT", help="Only dead letters whose error contains TEXT.")
 @click.option("--origin", metavar="TOPIC", help="Only dead letters from this topic.")
 @click.option("--group", metavar="GROUP", help="Only dead letters of this group or connector.")
@@ -63,6 +60,7 @@ def _position(ctx: click.Context, param: click.Parameter, value: str | None) -> 
 @click.option("--value-as", type=click.Choice(DECODINGS), default="auto", help="How the filters read values.")
 @click.option("--pipe", metavar="COMMAND", help="Change the values with this shell command: one line in, one line out.")
 @in_doubt_option
+@superseded_option
 @target_options
 @registry_options
 def replay(
@@ -82,6 +80,7 @@ def replay(
     registry: RegistryTarget,
     in_doubt: str | None = None,
     audience: str | None = None,
+    superseded: str | None = None,
 ) -> None:
     """Send dead letters back to their origins, or copy records to another topic. A second run sends only what is left.
 
@@ -115,15 +114,9 @@ def replay(
         origin=origin,
         group=group,
         in_doubt=in_doubt,
+        superseded=superseded,
         audience=None if audience is None else Audience(audience),
     )
     click.get_current_context().call_on_close(partial(gc.set_threshold, *gc.get_threshold()))
     gc.set_threshold(_GC_THRESHOLD)
-    try:
-        failures.run(run_replay.replay(registry, choice, pipe, sends=send))
-    except run_replay.NeedsAudience as refusal:
-        if sys.stdin is None or not sys.stdin.isatty():
-            raise
-        echo(refusal.message, err=True)
-        answer = Audience(click.prompt("Send for", type=_AUDIENCES, err=True))
-        failures.run(run_replay.replay(registry, replace(refusal.choice, audience=answer), pipe, sends=True))
+    run_replay.asking_for_audience(choice, lambda chosen: run_replay.replay(registry, chosen, pipe, sends=send))

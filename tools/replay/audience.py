@@ -4,7 +4,7 @@ Only `Consumer.run` passes over a record that names another group. No broker kno
 """
 
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
 from tools.backup.restore import some_of
@@ -21,6 +21,8 @@ class Readership:
     failed: Mapping[str, Collection[str]] = field(default_factory=dict)
     #: By origin, the groups that have offsets in that topic, or a member that subscribes to it.
     readers: Mapping[str, frozenset[str]] = field(default_factory=dict)
+    #: The readers that are share groups. Their members never pass over a record.
+    share_groups: frozenset[str] = frozenset()
     #: Why `readers` may be incomplete.
     problem: str | None = None
     #: The origins in which a copy replaces its original. A group that is new or behind must not pass over that copy.
@@ -39,9 +41,15 @@ class Readership:
                     parts.append(f"{some_of(absent)} may no longer read {topic}")
                 if topic in self.compacted:
                     parts.append(f"{topic} is compacted, so its records can only be sent for all groups")
+                elif queues := others & self.share_groups:
+                    parts.append(f"share groups cannot pass over a record, so it always reaches {some_of(queues)}")
             if self._is_ambiguous(topic):
                 parts.append(f"{topic} is read by {some_of(readers)}, and some dead letters name no group")
         return "; ".join(parts) or None
+
+    def of_kind(self, topic: str, group: str) -> "Readership":
+        """Return the readership of the dead letters of one origin and group."""
+        return replace(self, failed={topic: {group}})
 
     def obstacle(self, topic: str, group: str) -> str | None:
         """Return why a dead letter of this origin cannot be sent for its group alone, or None if it can."""
@@ -49,6 +57,8 @@ class Readership:
             return "no header names the failed group" if self._is_ambiguous(topic) else None
         if topic in self.compacted and (self.problem is not None or self._others(topic)):
             return f"{topic} is compacted, so the copy replaces its original for every group"
+        if (others := self.readers.get(topic, frozenset()) - {group}) and others <= self.share_groups:
+            return f"share groups cannot pass over a record, so it would also reach {some_of(set(others))}"
         return None
 
     def _others(self, topic: str) -> set[str]:

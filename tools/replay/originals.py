@@ -17,6 +17,17 @@ class NoOriginal(Exception):
         self.is_gone, self.is_denied = is_gone, is_denied
 
 
+async def deleted_below(consumer: Consumer, origin: TopicPartition) -> int:
+    """Return the offset below which the origin has no records, or 0 if that cannot be read."""
+    try:
+        if origin.partition in (await consumer.partitions_for(origin.topic)).partitions:
+            return (await consumer.beginning_offsets([origin]))[origin]
+    except KafkaError as error:
+        if error.code not in (ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION):
+            raise
+    return 0
+
+
 async def with_original(
     consumer: Consumer, record: ConsumerRecord, letter: DeadLetter, cluster_id: str | None, timeout_ms: int
 ) -> ConsumerRecord:

@@ -32,8 +32,16 @@ class Group:
     obstacle: str | None
     waiting: int = 0
     sent: int = 0
+    #: Of those that wait: the dead letters whose originals are known to be deleted, and the records that would replace
+    #: a newer value.
+    gone: int = 0
+    superseded: int = 0
     #: The partition and the offset of the first record that waits.
     first: tuple[int, int] | None = None
+
+    @property
+    def sendable(self) -> int:
+        return 0 if self.obstacle else self.waiting - self.gone - self.superseded
 
 
 class Plan:
@@ -51,6 +59,11 @@ class Plan:
 
     @property
     def sendable(self) -> int:
+        return sum(each.sendable for each in self._groups.values())
+
+    @property
+    def unblocked(self) -> int:
+        """The records that `send` either sends or reports."""
         return sum(each.waiting for each in self._groups.values() if each.obstacle is None)
 
     @property
@@ -61,16 +74,20 @@ class Plan:
         self, record: ConsumerRecord, kind: Kind, *, is_sent: bool, is_in_doubt: bool = False, number: int = 1
     ) -> None:
         """Count `number` records, of which `record` is the first."""
-        if (kind, is_in_doubt) not in self._groups and len(self._groups) >= GROUPS_MAX:
-            kind = Kind(kind.destination if kind.destination in self._topics else "", None)
-        if (group := self._groups.get((kind, is_in_doubt))) is None:
-            obstacle = self.obstacle(kind.destination) or (_IN_DOUBT if is_in_doubt else None)
-            group = self._groups[kind, is_in_doubt] = Group(kind=kind, obstacle=obstacle)
+        group = self.group_of(kind, is_in_doubt=is_in_doubt)
         if is_sent:
             group.sent += number
         else:
             group.waiting += number
             group.first = group.first or (record.partition, record.offset)
+
+    def group_of(self, kind: Kind, *, is_in_doubt: bool = False) -> Group:
+        if (kind, is_in_doubt) not in self._groups and len(self._groups) >= GROUPS_MAX:
+            kind = Kind(kind.destination if kind.destination in self._topics else "", None)
+        if (group := self._groups.get((kind, is_in_doubt))) is None:
+            obstacle = self.obstacle(kind.destination) or (_IN_DOUBT if is_in_doubt else None)
+            group = self._groups[kind, is_in_doubt] = Group(kind=kind, obstacle=obstacle)
+        return group
 
     def obstacle(self, destination: str) -> str | None:
         if not destination:

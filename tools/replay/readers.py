@@ -12,14 +12,14 @@ from tools.reports.group_lags import read_topics
 _TIMEOUT_MS: Final = 30_000
 
 
-async def find_readership(admin: Admin, failed: Mapping[str, Collection[str]]) -> tuple[Readership, list[str]]:
-    """`failed` is that of `Readership`. Also return a note if groups are known to be hidden from this user."""
+async def find_readership(admin: Admin, failed: Mapping[str, Collection[str]]) -> Readership:
+    """`failed` is that of `Readership`."""
     try:
         # A mirror keeps its checkpoints as offsets, but reads nothing here.
         listed = [each for each in await admin.list_groups() if each.group_id != CHECKPOINT_GROUP]
         topics = await read_topics(admin, listed, _TIMEOUT_MS)
     except KafkaError as error:
-        return Readership(failed=failed, problem=str(error)), []
+        return Readership(failed=failed, problem=str(error))
     known = {group: names for group, names in topics.items() if not isinstance(names, KafkaError)}
     readers = {topic: frozenset(group for group, names in known.items() if topic in names) for topic in failed}
     errors = {group: error for group, error in topics.items() if isinstance(error, KafkaError)}
@@ -27,14 +27,12 @@ async def find_readership(admin: Admin, failed: Mapping[str, Collection[str]]) -
     if unlisted := {group for groups in failed.values() for group in groups if group} - topics.keys():
         described = await admin.describe_groups([min(unlisted)])
         errors |= {group: it for group, it in described.items() if isinstance(it, KafkaError) and _is_denial(it)}
-    problem = next((str(error) for error in errors.values() if not _is_denial(error)), None)
-    notes = [
-        f"the group {group} is hidden from this user, so other groups may be too, and those that do not use "
-        "Consumer.run will handle these records again -> allow Describe on the groups"
+    problems = (
+        f"the group {group} is hidden from this user, so others may be too" if _is_denial(error) else str(error)
         for group, error in errors.items()
-        if _is_denial(error)
-    ]
-    return Readership(failed=failed, readers=readers, problem=problem), notes[:1]
+    )
+    share_groups = frozenset(each.group_id for each in listed if each.type == "share")
+    return Readership(failed=failed, readers=readers, share_groups=share_groups, problem=next(problems, None))
 
 
 def _is_denial(error: KafkaError) -> bool:

@@ -16,7 +16,7 @@ from client.wording import count
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from tools.offset_search import offsets_at
-from tools.positions import AtOffset, Position
+from tools.positions import AtOffset, Position, Since
 from tools.search.time_range import Offsets as Offsets
 from tools.search.time_range import TimeRange, with_time_range
 
@@ -137,27 +137,43 @@ async def offsets_within(consumer: Consumer, position: Position | None, ends: Of
     return {partition: min(end, found[partition]) for partition, end in ends.items()}
 
 
+def check_time_order(start: Position | None, until: Position | None) -> None:
+    """Raises ClientError."""
+    if isinstance(start, Since) and isinstance(until, Since) and start.timestamp_ms > until.timestamp_ms:
+        raise ClientError(ErrorCode.INVALID_REQUEST, "the range begins after its end", advice="swap the two times")
+
+
 async def bounds(
     consumer: Consumer, partitions: list[TopicPartition], start: Position, until: Position | None
 ) -> tuple[Offsets, Offsets, TimeRange | None]:
     """Return the starts, the ends and the times for a scan. Raises KafkaError."""
+    check_time_order(start, until)
     beginnings, log_ends = await consumer.beginning_offsets(partitions), await consumer.end_offsets(partitions)
     starts = await offsets_within(consumer, start, log_ends)
     ends, times = with_time_range(start, until, await offsets_within(consumer, until, log_ends), log_ends)
     return {partition: max(offset, beginnings[partition]) for partition, offset in starts.items()}, ends, times
 
 
+async def held_back(admin: OffsetAdmin, consumer: Consumer, ends: Offsets) -> dict[TopicPartition, int]:
+    """Return the high watermark of each partition in which an open transaction stops the consumer at `ends`."""
+    found = await admin.list_offsets(dict.fromkeys(ends, LATEST))
+    # An end that has moved meanwhile would look like an open transaction, so the stable ends are read last.
+    stable = await consumer.end_offsets(list(ends))
+    return {
+        partition: each.offset
+        for partition, each in found.items()
+        if not isinstance(each, KafkaError) and stable[partition] == ends[partition] < each.offset
+    }
+
+
+def describe_held_back(high_watermarks: Offsets, ends: Offsets) -> list[str]:
+    offsets = sum(max(0, high_watermark - ends[partition]) for partition, high_watermark in high_watermarks.items())
+    return [f"an open transaction holds back {count(offsets, 'offset')}"] if offsets else []
+
+
 async def open_transaction_notes(admin: OffsetAdmin, consumer: Consumer, ends: Offsets) -> list[str]:
     """Say if an open transaction keeps a consumer of committed records from reading beyond `ends`."""
     try:
-        found = await admin.list_offsets(dict.fromkeys(ends, LATEST))
-        # An end that has moved meanwhile would look like an open transaction, so the stable ends are read last.
-        stable = await consumer.end_offsets(list(ends))
+        return describe_held_back(await held_back(admin, consumer, ends), ends)
     except KafkaError:
         return []
-    held_back = sum(
-        max(0, each.offset - ends[partition])
-        for partition, each in found.items()
-        if not isinstance(each, KafkaError) and stable[partition] == ends[partition]
-    )
-    return [f"an open transaction holds back {count(held_back, 'offset')}"] if held_back else []

@@ -30,6 +30,7 @@ from tools.search.selection import Selection
 
 LIMIT_BYTES = 2000
 REDRIVE_GROUP = "blumfeld-redrive.workers"
+REDRIVE = Choice(topic="dlq", share_group="workers")
 
 
 class LimitedLog(FakeLog):
@@ -98,7 +99,7 @@ class World:
 
     async def redrive(self):
         with suppress(CommandFailed):
-            await redriving.redrive(self.session.registry.target, "workers", dry_run=False)
+            await redriving.send_back(self.session.registry.target, REDRIVE, dry_run=False)
 
     async def send_again(self):
         with suppress(BadRequest):
@@ -115,16 +116,12 @@ class World:
 
 
 @pytest.fixture
-def world(monkeypatch):
-    async def dead_letter_topic(target, group_id):
-        return "dlq"
-
+def world():
     @asynccontextmanager
     async def opened(seed=0):
         async with fake_session() as (fake, session):
             yield World(fake, session, random.Random(seed))
 
-    monkeypatch.setattr(redriving, "_dead_letter_topic", dead_letter_topic)
     return opened
 
 
@@ -269,11 +266,11 @@ def test_a_deleted_original_fails_only_the_first_redrive_and_its_dead_letter_kee
             write_without_copy(it, 99)
             for dry_run in True, False:
                 with pytest.raises(CommandFailed, match="1 record cannot be sent"):
-                    await redriving.redrive(it.session.registry.target, "workers", dry_run=dry_run)
+                    await redriving.send_back(it.session.registry.target, REDRIVE, dry_run=dry_run)
             capsys.readouterr()
             it.write(1)
             for dry_run in True, False, False:
-                await redriving.redrive(it.session.registry.target, "workers", dry_run=dry_run)
+                await redriving.send_back(it.session.registry.target, REDRIVE, dry_run=dry_run)
                 assert "an earlier run has reported 1 dead letter" in capsys.readouterr().err
             await it.replay()
             assert (it.copies(), "at offset 0 is not sent" in capsys.readouterr().err) == ({b"1": 1}, True)
