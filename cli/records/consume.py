@@ -47,7 +47,9 @@ _RESET_POLICIES: Final = {"beginning": "earliest", "earliest": "earliest", "end"
     help="Work as a member of this share group: print records that no other member holds, and accept them.",
 )
 @click.option("-n", "--count", "limit", type=click.IntRange(min=1), metavar="N", help="Stop after N records.")
-@click.option("-e", "--exit", "exit_at_end", is_flag=True, help="Stop at the current end of the log.")
+@click.option(
+    "-e", "--exit", "exit_at_end", is_flag=True, help="Stop at the current end; wait --timeout for open transactions."
+)
 @click.option("--until", metavar="WHERE", help="Stop before this offset or time, written as for --from. Implies -e.")
 @click.option("--within", metavar="DURATION", help="Stop after this time. Fail if -n or -e is not reached by then.")
 @filter_options

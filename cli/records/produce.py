@@ -43,7 +43,7 @@ def _check_encoding(ctx: click.Context, param: click.Parameter, value: str | Non
     "--json-column", multiple=True, metavar="NAME", help="csv: a column of numbers or other JSON; may be repeated."
 )
 @click.option("--delimiter", callback=_with_tab, metavar="CHAR", help="csv: the delimiter.  [default: the header's]")
-@click.option("--skip-lines", type=click.IntRange(min=0), default=0, metavar="N", help="csv: lines above the header.")
+@click.option("--skip-lines", type=click.IntRange(min=0), metavar="N", help="csv: lines above the header; may be 0.")
 @click.option("--encoding", callback=_check_encoding, metavar="NAME", help="Such as cp1252, utf-16.  [default: UTF-8]")
 @click.option("--rate", type=click.FloatRange(min=0.001), metavar="N", help="Send at most N records a second.")
 @click.option(
@@ -108,7 +108,7 @@ def produce(
     key_field: str | None,
     json_column: tuple[str, ...],
     delimiter: str | None,
-    skip_lines: int,
+    skip_lines: int | None,
     encoding: str | None,
     rate: float | None,
     key_separator: str | None,

@@ -1,14 +1,18 @@
 """Previews and applies a move of a group's offsets."""
 
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+import asyncio
+from collections import Counter
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from typing import Final
 
 from client.admin.admin import Admin
 from client.admin.share_groups import ShareProgress
 from client.config import Setting
 from client.consumer.consumer import Consumer
-from client.errors import failure
+from client.consumer.record_reader import ConsumerRecord
+from client.errors import failure, timed_out
 from client.offsets import OffsetAndMetadata
 from client.wording import count
 from cluster.errors import ErrorCode, KafkaError
@@ -16,13 +20,18 @@ from cluster.ids import TopicPartition
 from tools.changes.errors import PreviewOutdated
 from tools.changes.offset_moves import Move, Span
 from tools.offset_search import offsets_at
-from tools.positions import Position
+from tools.positions import Position, Since
 
 _LOOKUPS: Final[dict[str, Setting]] = {
     "allow.auto.create.topics": False,
     "auto.offset.reset": "none",
+    "fetch.max.wait.ms": 10,
     "isolation.level": "read_uncommitted",
 }
+#: A preview counts the records of a move only up to this many offsets, and for this long.
+_COUNTED_OFFSETS_MAX: Final = 100_000
+_COUNTING_S: Final = 2.0
+_SEARCH_S: Final = 30.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -61,7 +70,9 @@ async def plan_moves(
         old, progress = await _positions(admin, group, is_share)
         ends, starts = await consumer.end_offsets(partitions), await consumer.beginning_offsets(partitions)
         new = _within_logs(to, starts, ends) if isinstance(to, Mapping) else await offsets_at(consumer, to, ends)
-    moves = (
+        if isinstance(to, Since):
+            new = await _past_markers(consumer, new, ends, to.timestamp_ms)
+    moves = [
         Move(
             partition=key,
             old=old.get(key),
@@ -71,7 +82,9 @@ async def plan_moves(
             finished=_finished(progress[key], earlier_ends[key], ends[key]) if key in progress else Span(),
         )
         for key, offset in sorted(new.items())
-    )
+    ]
+    if not isinstance(to, Mapping):
+        moves = await _with_counts(config, moves)
     return MovePlan(group=group, is_share=is_share, members=members, has_offsets=bool(old), moves=tuple(moves))
 
 
@@ -93,6 +106,59 @@ async def apply_moves(admin: Admin, plan: MovePlan) -> dict[TopicPartition, Kafk
     else:
         results = await admin.alter_group_offsets(plan.group, {it: OffsetAndMetadata(at) for it, at in offsets.items()})
     return {key: error for key, error in results.items() if error is not None}
+
+
+async def _past_markers(
+    consumer: Consumer, found: Mapping[TopicPartition, int], ends: Mapping[TopicPartition, int], timestamp_ms: int
+) -> dict[TopicPartition, int]:
+    """Return the offset of each partition's first record from that time on.
+
+    A broker's lookup, also that of Apache Kafka, can stop at a transaction's marker, which has the time of the commit.
+    """
+    firsts = dict(ends)
+    try:
+        async with asyncio.timeout(_SEARCH_S):
+            async for key, record in _records(consumer, found, firsts):
+                if record.timestamp >= timestamp_ms:
+                    firsts[key] = record.offset
+    except TimeoutError:
+        raise timed_out(min(ends).topic, "the first record from that time on was not found") from None
+    return firsts
+
+
+async def _with_counts(config: Mapping[str, Setting], moves: list[Move]) -> list[Move]:
+    """Count the records that the moves pass, unless that takes long or is denied."""
+    passed = {each.partition: offsets for each in moves if (offsets := each.passed) is not None}
+    if len(passed) < len(moves) or sum(map(len, passed.values())) > _COUNTED_OFFSETS_MAX:
+        return moves
+    starts, ends = {key: it.start for key, it in passed.items()}, {key: it.stop for key, it in passed.items()}
+
+    async def count_records(isolation: str) -> Counter[TopicPartition]:
+        async with Consumer({**config, **_LOOKUPS, "isolation.level": isolation}) as consumer:
+            return Counter([key async for key, _ in _records(consumer, starts, ends)])
+
+    with suppress(KafkaError, TimeoutError):
+        async with asyncio.timeout(_COUNTING_S):
+            least, most = await count_records("read_committed"), await count_records("read_uncommitted")
+        return [replace(each, counted=Span(least[each.partition], most[each.partition])) for each in moves]
+    return moves
+
+
+async def _records(
+    consumer: Consumer, starts: Mapping[TopicPartition, int], ends: Mapping[TopicPartition, int]
+) -> AsyncIterator[tuple[TopicPartition, ConsumerRecord]]:
+    """Yield the records below `ends`, which the caller may lower meanwhile."""
+    left = [key for key, start in starts.items() if start < ends[key]]
+    consumer.assign(left)
+    for key in left:
+        consumer.seek(key, starts[key])
+    while left:
+        for record in await consumer.poll(100):
+            if record.offset < ends[key := TopicPartition(record.topic, record.partition)]:
+                yield key, record
+        done = {key for key in left if await consumer.position(key) >= ends[key]}
+        consumer.pause(*done)
+        left = [key for key in left if key not in done]
 
 
 async def _positions(

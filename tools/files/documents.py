@@ -29,6 +29,8 @@ _TOTAL: Final = re.compile(
     r"gesamt(summe|ergebnis)?|ergebnis|итого?|合[计計]",
     re.IGNORECASE,
 )
+#: A number, a date, a time or an email address.
+_DATA: Final = re.compile(r"[-+$€£]?[0-9][-0-9.,:/ TZ+]*%?|[^@\s]+@[^@\s.]+\.[^@\s]+")
 _EXPORT_COLUMNS: Final = ["topic", "partition", "offset", "timestamp", "key"]
 _HEADER_ADVICE: Final = "the first row must name the columns; see --skip-lines and --delimiter"
 
@@ -57,11 +59,15 @@ class Document(NamedTuple):
     content: Any
 
 
-def _refuse_constant(name: str) -> NoReturn:
-    raise ValueError(f"{name} is not JSON -> write null or a string")
+class NotJsonNumber(ValueError):
+    """Python writes NaN and Infinity, which JSON lacks."""
 
 
-_DECODER: Final = json.JSONDecoder(parse_int=Number, parse_float=Number, parse_constant=_refuse_constant)
+def refuse_constant(name: str) -> NoReturn:
+    raise NotJsonNumber(f"{name} is not JSON -> write null or a string")
+
+
+_DECODER: Final = json.JSONDecoder(parse_int=Number, parse_float=Number, parse_constant=refuse_constant)
 #: Keeps nothing of what it reads, so it finds quickly that a long document is still unfinished.
 _PROBE: Final = json.JSONDecoder(parse_int=len, parse_float=len, object_pairs_hook=len)
 _ENCODER: Final = json.JSONEncoder(ensure_ascii=False)
@@ -254,13 +260,14 @@ class Table(NamedTuple):
 class CsvSplitter:
     """Reads each row as an object with the header's names. Cells are strings, except in `json_columns`.
 
+    Without `skip_lines`, which says where the header is, a first row that looks like data is refused.
     `set_types` gets each row with the names of its other columns, and may replace their cells. Raises ValueError.
     """
 
     def __init__(
         self,
         delimiter: str | None = None,
-        skip_lines: int = 0,
+        skip_lines: int | None = None,
         json_columns: Collection[str] = (),
         set_types: Callable[[dict[str, Any], Iterable[str]], None] | None = None,
     ) -> None:
@@ -327,6 +334,8 @@ class CsvSplitter:
         # An empty row is no record.
         if not any(all(map(str.strip, table.column(name))) for name in self.names):
             return None
+        if "\ufeff" in whole or self.names[-1] in map(str.strip, table.column(self.names[-1])):
+            return None
         row_count = len(cells) // width
         self.rest, self.line, self._rows = rest, self.line + row_count, self._rows + row_count
         self._last_row = self.line - 1, cells[-width:]
@@ -366,7 +375,7 @@ class CsvSplitter:
     def _precedes_header(self, line: str) -> bool:
         if named := _EXCEL_DELIMITER.fullmatch(line):
             self._delimiter = self._delimiter or named[1]
-        return bool(named) or self.line <= self._skip_lines or not line.strip()
+        return bool(named) or self.line <= (self._skip_lines or 0) or not line.strip()
 
     def _content(self, cells: list[str]) -> dict[str, Any] | None:
         """Return None for the header and for an empty row."""
@@ -379,6 +388,8 @@ class CsvSplitter:
         width = len(self.names)
         if len(cells) < width or any(cells[width:]):
             raise BadLine(self.line, f"the header has {width} columns and this row {len(cells)} -> {_HEADER_ADVICE}")
+        if cells[width - 1].strip('\ufeff" ') == self.names[-1] and self._repeats_header(cells):
+            raise BadLine(self.line, "the row repeats the header, as in joined files -> remove it, or load each file")
         self._rows, self._last_row = self._rows + 1, (self.line, cells)
         content: dict[str, Any] = dict(zip(self.names, cells, strict=False))
         for name in self._json_columns:
@@ -390,10 +401,17 @@ class CsvSplitter:
             self._set_types(content, (name for name in self.names if name not in self._json_columns))
         return content
 
+    def _repeats_header(self, cells: list[str]) -> bool:
+        """A joined file may have its own byte-order mark, after which a quotation mark is part of the cell."""
+        return [each.strip('\ufeff" ') for each in cells[: len(self.names)]] == self.names
+
     def _read_header(self, cells: list[str]) -> None:
         self.names = names = [cell.strip() for cell in cells]
         while not names[-1]:
             names.pop()
+        if self._skip_lines is None and (data := next(filter(_DATA.fullmatch, names), None)):
+            advice = "add a header that names the columns; if this row is the header, set --skip-lines to 0"
+            raise BadLine(self.line, f"the first row has {data[:40]!r}, which looks like data -> {advice}")
         if len(set(names)) < len(names):
             raise BadLine(self.line, f"two columns have the same name, or none -> {_HEADER_ADVICE}")
         for name in self._json_columns:

@@ -6,19 +6,14 @@ from collections.abc import Sequence
 from typing import Final
 
 from client.wording import count
-from tools.files.documents import BadLine, NotText, check_encoding, is_text
+from tools.files.documents import BadLine, NotJsonNumber, NotText, check_encoding, is_text, refuse_constant
 from tools.files.formats import MAY_BE_EXPORT, is_json_lines, may_be_export
 
 _AS_THEY_ARE: Final = "to send the lines as they are, use --format lines"
 #: So many lines have the names of an indented export.
 _HEAD_LINES: Final = 1000
 
-
-def _refuse(name: str) -> None:
-    raise ValueError(name)
-
-
-_decode: Final = json.JSONDecoder(parse_int=len, parse_float=len, parse_constant=_refuse).decode
+_decode: Final = json.JSONDecoder(parse_int=len, parse_float=len, parse_constant=refuse_constant).decode
 
 
 class LineChecks:
@@ -64,6 +59,8 @@ class LineChecks:
         elif self.is_json:
             try:
                 _decode(text)
+            except NotJsonNumber as error:
+                raise BadLine(number, str(error)) from None
             except (ValueError, RecursionError):
                 advice = f"for documents over several lines, use --format json-values; {_AS_THEY_ARE}"
                 raise BadLine(number, f"{text[:20]!r} is not a JSON document -> {advice}") from None

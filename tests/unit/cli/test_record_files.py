@@ -407,3 +407,28 @@ def test_a_number_that_may_be_the_date_of_a_spreadsheet_gets_one_warning(kind, l
     for _ in range(2):
         types.apply({"at": cell}, ["at"])
     assert len(warnings) == is_doubted
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "problem"),
+    [
+        ("a.csv", "1,Anna,3.5\n2,Bert,4\n", "line 1: the first row has '1', which looks like data"),
+        ("a.csv", "Anna,2026-01-31\nBert,2026-02-01\n", "looks like data"),
+        ("a.csv", "id,name\n1,Anna\nid,name\n2,Bert\n", "line 3: the row repeats the header"),
+        ("a.csv", "id,name\n" + "1,Anna\n" * 30_000 + '\ufeff"id","name"\n2,Bert\n', "line 30002: the row repeats"),
+        ("a.csv", "id,name\n" + "1,Anna\n" * 30_000 + "id,name\n2,Bert\n", "line 30002: the row repeats"),
+        ("a.jsonl", '{"a": NaN}\n', "NaN is not JSON -> write null"),
+    ],
+    ids=range(6),
+)
+def test_a_file_that_would_lose_or_gain_a_row_is_refused(fake, run, tmp_path, name, text, problem):
+    log = fake.add_topic("t").logs[0]
+    (tmp_path / name).write_text(text)
+    result = run("produce", "t", "--file", str(tmp_path / name))
+    assert (result.exit_code, problem in result.stderr, log.records()) == (1, True, []), result.stderr
+
+
+def test_a_header_of_numbers_is_taken_if_the_user_says_where_the_header_is(fake, run):
+    log = fake.add_topic("t").logs[0]
+    run("produce", "t", "--format", "csv", "--skip-lines", "0", given="country,2026\nde,1\n")
+    assert log.records() == [(None, b'{"country":"de","2026":"1"}')]
