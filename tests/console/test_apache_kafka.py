@@ -4,6 +4,7 @@ import asyncio
 import ssl
 import subprocess
 import threading
+import time
 from contextlib import contextmanager, suppress
 
 import pytest
@@ -90,7 +91,7 @@ def test_a_topic_is_written_a_group_is_moved_and_the_topic_is_deleted(kafka, url
     page.goto(f"{url}#/groups/billing")
     button(page, "Move offsets").click()
     submit(page, "Preview")
-    expect(dialog(page)).to_contain_text("repeats up to 1 record")
+    expect(dialog(page)).to_contain_text("repeats 1 record")
     submit(page, "Move")
     expect(stat(page, "Lag")).to_have_text("1")
 
@@ -108,6 +109,22 @@ def test_a_topic_is_written_a_group_is_moved_and_the_topic_is_deleted(kafka, url
         "topic", "alter", "__consumer_offsets", "--set", "cleanup.policy=delete", "-b", kafka, check=False
     )
     assert "must keep its cleanup.policy" in refused.stderr
+
+
+def test_a_move_to_a_time_passes_the_marker_at_which_kafkas_lookup_stops(kafka, url, page):
+    blumfeld("topic", "create", "timed", "-p", "1", "-b", kafka)
+    start_ms = round(time.time() * 1000) - 3_600_000
+    with Producer(bootstrap_servers=kafka, transactional_id="timed") as producer:
+        for number in range(10):
+            with producer.transaction():
+                producer.send("timed", "v", timestamp_ms=start_ms + 1000 * number)
+    assert blumfeld("cat", "-Q", "-t", f"timed:0:{start_ms + 5000}", "-b", kafka).stdout == "timed [0] offset 1\n"
+    blumfeld("group", "seek", "timed", "--to", "end", "-t", "timed", "--timeout", "60s", "-b", kafka)
+    page.goto(f"{url}#/groups/timed")
+    button(page, "Move offsets").click()
+    dialog(page).locator("[name=to]").fill(f"@{start_ms + 5000}")
+    submit(page, "Preview")
+    expect(dialog(page)).to_contain_text("repeats 5 records")
 
 
 def test_the_dead_letters_of_connect_are_grouped_and_sent_back(kafka, url, page, tmp_path):

@@ -40,7 +40,7 @@ PAGES = {
 def console(lab):
     cluster, own = lab
     for name, partitions in (("orders", 2), ("clicks", 1), ("failed", 1), ("prod.fraud.scores.by-region.v2", 1)):
-        cluster.create_topic(name, partitions=partitions)
+        cluster.create_topic(name, partitions=partitions, retention_ms="604800000")
     with Producer(bootstrap_servers=cluster.bootstrap) as producer:
         for number in range(300):
             producer.send("orders", json.dumps({"id": number, "city": "Bonn"}), partition=number % 2)

@@ -49,6 +49,9 @@ def test_a_lost_quorum_keeps_its_stall_and_its_errors_end_with_it(lab, page, bro
         expect(page.locator(".lanes")).to_contain_text("the whole run")
         expect(page.locator(".lane .gap").first).to_be_visible()
         expect(page.get_by_text("The controllers have lost their quorum")).to_be_visible()
+        view = console.get("overview", internal=True)
+        assert [node["leads"] for node in view["nodes"] if node["id"] in killed] == [0, 0]
+        assert {row["leader"] for row in view["partitions"]["rows"]}.isdisjoint(killed)
         expect(error := records.get_by_role("region", name="Records").locator(".notice.bad")).to_be_visible()
     finally:
         restarted_ms = time.time() * 1000

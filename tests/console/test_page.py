@@ -231,7 +231,7 @@ def test_the_offsets_of_a_group_with_an_awkward_name_are_previewed_and_moved(lab
     button(page, "Move offsets").click()
     button(page, "Preview").click()
     expect(page.get_by_role("dialog").get_by_role("row", name="0 1 0")).to_be_visible()
-    expect(page.get_by_role("dialog")).to_contain_text("The group repeats up to 1 record.")
+    expect(page.get_by_role("dialog")).to_contain_text("The group repeats 1 record.")
     assert console.get("group", name=name)["total_lag"] == 0
     button(page, "Move").click()
     expect(stat(page, "Lag")).to_have_text("1")
@@ -239,7 +239,7 @@ def test_the_offsets_of_a_group_with_an_awkward_name_are_previewed_and_moved(lab
     page.get_by_label("To: beginning").fill("end")
     button(page, "Preview").click()
     expect(page.get_by_role("dialog").get_by_role("row", name="0 0 1")).to_be_visible()
-    expect(page.get_by_role("dialog")).to_contain_text("The group skips up to 1 record.")
+    expect(page.get_by_role("dialog")).to_contain_text("The group skips 1 record.")
     for value in "bc":
         console.post("records/send", topic="bills", value=value)
     button(page, "Move").click()

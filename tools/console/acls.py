@@ -130,6 +130,9 @@ def _rules(form: Arguments) -> Rules:
     resources = {kind: [normalize_principal(name) if kind is AclResourceType.USER and name != WILDCARD else name]}
     if operation == _CONSUMER:
         resources[AclResourceType.GROUP] = [form.text("group")]
+    # The name in a certificate has commas too, between its attributes.
+    if "," in form.text("user") and "=" not in form.text("user"):
+        raise BadRequest("the user's name has a comma -> name one user at a time")
     users, hosts = [form.text("user")], form.text("host", "").split()
     return Rules(
         resources=resources,

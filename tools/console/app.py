@@ -34,7 +34,8 @@ from tools.console import (
     users,
 )
 from tools.console.session import Session, Stalled
-from tools.http.access import AccessPolicy
+from tools.console.shown_ids import CLUSTER_HEADER, check_shown_ids
+from tools.http.access import AccessPolicy, is_change
 from tools.http.arguments import Arguments, BadRequest
 from tools.http.server import BODY_BYTES_MAX as BODY_BYTES_MAX
 from tools.http.server import error_response, guard, read_json
@@ -120,7 +121,7 @@ ROUTES: Final[dict[tuple[str, str], Handler]] = {
 }
 
 #: These send nothing to the brokers' addresses, so they work while another cluster responds there.
-_WITHOUT_BROKERS: Final = (overview.status, overview.overview, overview.node_action, overview.stop_load)
+_WITHOUT_BROKERS: Final = (overview.status, overview.overview)
 
 _REQUEST_TIMEOUT_S: Final = 60.0
 _STATUSES: Final = {ErrorKind.INVALID: 400, ErrorKind.DENIED: 403, ErrorKind.NOT_FOUND: 404, ErrorKind.FAILED: 502}
@@ -136,7 +137,7 @@ def create_app(session: Session, policy: AccessPolicy, name: str = "", names: Se
     routes = [
         Route("/api/clusters", clusters),
         *(
-            Route(f"/api/{path}", partial(_serve, session, handler), methods=[method])
+            Route(f"/api/{path}", partial(_serve, session, path, handler), methods=[method])
             for (method, path), handler in ROUTES.items()
         ),
         Mount("/", StaticFiles(directory=Path(__file__).with_name("static"), html=True)),
@@ -144,13 +145,22 @@ def create_app(session: Session, policy: AccessPolicy, name: str = "", names: Se
     return partial(guard, Starlette(routes=routes), policy)
 
 
-async def _serve(session: Session, handler: Handler, request: Request) -> Response:
+async def _serve(session: Session, path: str, handler: Handler, request: Request) -> Response:
+    response = await _respond(session, path, handler, request)
+    if session.cluster_id is not None:
+        response.headers[CLUSTER_HEADER] = session.cluster_id
+    return response
+
+
+async def _respond(session: Session, path: str, handler: Handler, request: Request) -> Response:
     try:
         async with asyncio.timeout(_REQUEST_TIMEOUT_S):
-            values = await read_json(request) if request.method == "POST" else request.query_params
-            if handler not in _WITHOUT_BROKERS:
+            arguments = Arguments(await read_json(request) if request.method == "POST" else request.query_params)
+            if is_change(request.method, f"/api/{path}"):
+                await check_shown_ids(session, path, arguments, request.headers)
+            elif handler not in _WITHOUT_BROKERS:
                 await session.check_identity()
-            result = handler(session, Arguments(values))
+            result = handler(session, arguments)
             return JSONResponse(await (result if request.method == "POST" else session.unless_stalled(result)))
     except (
         BadRequest,

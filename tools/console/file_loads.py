@@ -6,8 +6,7 @@ import re
 from collections.abc import Callable, Coroutine, Iterator
 from typing import Any, Final, NamedTuple
 
-from client.admin.admin import ConfigResource, ResourceType
-from client.config import ProducerConfig, producer_config
+from client.config import producer_config
 from client.network.client import Cluster
 from client.producer.accumulator import record_size
 from client.producer.closing import close_quietly, closing_soon, flush_quietly
@@ -16,7 +15,7 @@ from client.schemas.records.as_json import json_encoder
 from client.wording import count
 from cluster.errors import KafkaError
 from cluster.records.batch import HEADER_SIZE
-from tools.console.new_records import SchemaGuard, partitioner_of_topic
+from tools.console.new_records import SchemaGuard, placement_of_topic
 from tools.console.record_views import bytes_view
 from tools.console.records import consumer_settings, partition_count, producer_settings
 from tools.console.scans import Steps
@@ -28,9 +27,10 @@ from tools.files.input_records import InputRecord, read_records, record_converte
 from tools.files.line_checks import LineChecks
 from tools.files.packed import PackedCheck
 from tools.files.text import LineSplitter, TextDecoder, utf8_of
+from tools.files.topic_rules import TopicRules
 from tools.http.arguments import Arguments, BadRequest
 from tools.search.columns import split_paths
-from tools.search.key_hashes import JAVA
+from tools.search.key_hashes import Placement
 
 #: The options that only some formats take, as the page calls them.
 _OPTIONS: Final = {
@@ -66,30 +66,22 @@ class _Limits(NamedTuple):
     """What the topic and the producer accept."""
 
     request_bytes_max: int
-    #: None if the console's user may not read the topic's settings, or the producer compresses.
-    message_bytes_max: int | None
-    needs_keys: bool
+    rules: TopicRules
+    #: Whether the producer compresses, so that a record may fit although it is larger than the topic's limit.
+    compresses: bool
 
     def check(self, record: InputRecord) -> int:
         """Return the record's size. Raises BadLine."""
         size_bytes = record_size((record.key, record.value, 0, record.headers))
         if size_bytes > self.request_bytes_max:
             raise BadLine(record.line, f"the record is larger than max.request.size={self.request_bytes_max}")
-        if self.message_bytes_max is not None and size_bytes + HEADER_SIZE > self.message_bytes_max:
-            limit = f"max.message.bytes={self.message_bytes_max}"
-            raise BadLine(record.line, f"the record is larger than the topic's {limit}")
-        if self.needs_keys and record.key is None:
+        limit = self.rules.message_bytes_max
+        if limit is not None and not self.compresses and size_bytes + HEADER_SIZE > limit:
+            raise BadLine(record.line, f"the record is larger than the topic's max.message.bytes={limit}")
+        self.rules.check_age(record.line, record.timestamp_ms)
+        if self.rules.is_compacted and record.key is None:
             raise BadLine(record.line, "the topic is compacted, and the record has no key -> name a key field")
         return size_bytes
-
-
-async def _limits_of(session: Session, topic: str, config: ProducerConfig) -> _Limits:
-    resource = ConfigResource(ResourceType.TOPIC, topic)
-    entries = (await session.admin.describe_configs([resource]))[resource]
-    values = {} if isinstance(entries, KafkaError) else {each.name: each.value or "" for each in entries}
-    message_bytes = values.get("max.message.bytes") if config.compression_type == "none" else None
-    needs_keys = "compact" in values.get("cleanup.policy", "")
-    return _Limits(config.max_request_size, int(message_bytes) if message_bytes else None, needs_keys)
 
 
 class _FileReader:
@@ -106,7 +98,7 @@ class _FileReader:
                 raise ValueError(f"{_OPTIONS[name]} needs the format {' or '.join(FORMATS_OF[name])}")
         self.warnings: list[str] = []
         self._checks = LineChecks(file_name, is_guessed=is_guessed, has_encoding=encoding is not None)
-        self._guard = None if arguments.flag("unencoded") else SchemaGuard(session.registry, topic)
+        self._guard = SchemaGuard(session.registry, topic, arguments)
         self.has_keys = False
         self._packed = None if arguments.text("format", "") == "lines" else PackedCheck()
         #: The first record, before any schema encoded it.
@@ -127,7 +119,8 @@ class _FileReader:
             )
             delimiter = arguments.text("delimiter", "").replace(r"\t", "\t") or None
             json_columns = split_paths(arguments.text("json_column", ""))
-            self._splitter = CsvSplitter(delimiter, arguments.number("skip_lines", 0), json_columns, types)
+            skip_lines = arguments.number("skip_lines") if arguments.has("skip_lines") else None
+            self._splitter = CsvSplitter(delimiter, skip_lines, json_columns, types)
         key_field = arguments.text("key_field", "") or None
         self._to_record = record_converter(is_export=self.format == "json", key_field=key_field, encoded=self._encoders)
 
@@ -177,8 +170,7 @@ class _FileReader:
         try:
             if data is not None and is_encoded:
                 return self._encoders[field](data)
-            if self._guard is not None:
-                self._guard.check(field, data, record.headers)
+            self._guard.check(field, data, record.headers)
         except ValueError as error:
             raise BadLine(
                 record.line, f"the {field} cannot be encoded: {error}" if is_encoded else str(error)
@@ -212,19 +204,23 @@ async def _start(session: Session, arguments: Arguments, *, sends: bool) -> dict
 
 async def _steps(session: Session, arguments: Arguments, interrupted: asyncio.Event, *, sends: bool) -> Steps:
     topic, settings = arguments.text("topic"), producer_settings(session)
-    partitions = await partition_count(session, topic)
-    partitioner = settings.get("partitioner") or (
-        await partitioner_of_topic(consumer_settings(session, uncommitted=True), topic, partitions)
-    )
-    config = producer_config(settings := settings | {"partitioner": partitioner or JAVA})
-    limits, file_name = await _limits_of(session, topic, config), arguments.text("name", "the file")
+    await partition_count(session, topic)
+    rules, file_name = await session.topic_rules(topic), arguments.text("name", "the file")
+    if "partitioner" in settings:
+        placement = Placement(partitioner=str(settings["partitioner"]))
+    else:
+        reading = consumer_settings(session, uncommitted=True)
+        placement = await placement_of_topic(reading, topic, is_compacted=rules.is_compacted)
+    config = producer_config(settings := settings | {"partitioner": placement.partitioner})
+    limits = _Limits(config.max_request_size, rules, compresses=config.compression_type != "none")
     try:
         reader = await asyncio.to_thread(_FileReader, session, arguments, limits)
     except ValueError as error:
         raise BadRequest(_in_page_terms(str(error))) from None
     records, is_last = 0, False
     # A topic that is deleted meanwhile is not created again.
-    async with closing_soon(Producer(settings, cluster=Cluster(config, auto_create=False))) as producer:
+    cluster, partitioner = Cluster(config, auto_create=False), placement.choose if placement.moved else None
+    async with closing_soon(Producer(settings, partitioner=partitioner, cluster=cluster)) as producer:
 
         def progress() -> dict[str, Any]:
             return {"progress": f"read {count(records, 'record')}", "sent": producer.counters.acknowledged}
@@ -252,7 +248,7 @@ async def _steps(session: Session, arguments: Arguments, interrupted: asyncio.Ev
     first = reader.first
     shown = first and {field: bytes_view(getattr(first, field), _SHOWN_BYTES_MAX) for field in ("key", "value")}
     result = {"is_done": True, "format": reader.format, "records": records, "first": shown}
-    notes = [_UNKNOWN_PARTITIONER] if reader.has_keys and partitioner is None else []
+    notes = [_UNKNOWN_PARTITIONER] if reader.has_keys and not placement.is_known else []
     yield progress() | result | {"notes": reader.notes() + notes}
 
 

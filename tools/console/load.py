@@ -46,6 +46,7 @@ class LoadRunner:
         self._stop = asyncio.Event()
         #: "off", "starting", "running", "checking", "done" or "failed". A check is repeated while it has an error.
         self._state = "off"
+        self._acks = "all"
         self._workload: Workload | None = None
         self._report: Report | None = None
         self._error: str | None = None
@@ -71,6 +72,7 @@ class LoadRunner:
         if self._workload is not None:
             self.earlier_runs.append(self.view())
         self._state, self._workload, self._report, self._error, self._measured = "starting", None, None, None, 0
+        self._acks = acks
         self._stalls.clear()
         self._recent_stalls.clear()
         self._latencies.clear()
@@ -103,13 +105,13 @@ class LoadRunner:
     def view(self) -> dict[str, Any]:
         """Return the state of the run as JSON data. Times are in milliseconds since the Unix epoch."""
         view: dict[str, Any] = {"state": self._state, "topic": TOPIC, "rate": RECORDS_PER_SECOND, "error": self._error}
+        view["acks"] = self._acks
         if (workload := self._workload) is None:
             return view
         is_running = self._state == "running"
         stalls = [*self._stalls, *(workload.current_stalls() if is_running else ())]
         longest_s = max((stall.duration_s for stall in stalls), default=0.0)
         return view | {
-            "acks": workload.settings.acks,
             "partitions": workload.partition_count,
             "began_ms": _wall_ms(self._began_s),
             "ended_ms": _wall_ms(time.monotonic() if is_running else self._ended_s),

@@ -4,16 +4,19 @@ A record is shortened as soon as it has matched, so memory is bounded by one fet
 """
 
 import heapq
+import itertools
 import time
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, NamedTuple
 
 from client.consumer.consumer import Consumer
 from client.consumer.record_reader import ConsumerRecord
+from client.wording import count
 from cluster.ids import TopicPartition
 from tools.console.record_views import record_view
+from tools.replay.dead_letters import dead_letter_of
 from tools.search.columns import Columns
 from tools.search.decoding import AUTOMATIC, DecodedRecord, Decodings, RecordDecoding
 from tools.search.scan import Scan
@@ -38,6 +41,8 @@ class Match(NamedTuple):
     partition: int
     offset: int
     view: dict[str, Any]
+    #: How many records of the partition the scan has read up to this one.
+    read: int
 
 
 @dataclass(slots=True, kw_only=True)
@@ -52,19 +57,27 @@ class Page:
     scanned: Counter[TopicPartition] = field(default_factory=Counter)
     #: The matches that were dropped for newer ones. They are below `starts`.
     omitted: int = 0
+    #: The part of `scanned` that is below `starts`, and that the next step back reads again.
+    read_below_starts: Counter[int] = field(default_factory=Counter)
+    #: The dead letters without a copy that a filter has examined.
+    bare_letters: int = 0
 
     @property
     def remaining(self) -> int:
         return sum(max(0, self.ends[partition] - offset) for partition, offset in self.cursor.items())
 
-    def add(self, time_ms: int, record: ConsumerRecord, decoded: DecodedRecord, columns: Columns | None) -> None:
+    def add(
+        self, time_ms: int, record: ConsumerRecord, decoded: DecodedRecord, columns: Columns | None, read: int
+    ) -> None:
         order = (time_ms, record.partition, record.offset)
         if len(self.matches) < RESULTS_MAX:
-            heapq.heappush(self.matches, Match(*order, record_view(record, decoded, columns)))
+            heapq.heappush(self.matches, Match(*order, record_view(record, decoded, columns), read))
             return
         if order > self.matches[0][:3]:
-            order = heapq.heapreplace(self.matches, Match(*order, record_view(record, decoded, columns)))[:3]
+            dropped = heapq.heapreplace(self.matches, Match(*order, record_view(record, decoded, columns), read))
+            order, read = dropped[:3], dropped.read
         self.omitted += 1
+        self.read_below_starts[order[1]] = read
         self.starts[TopicPartition(record.topic, order[1])] = order[2] + 1
 
 
@@ -121,7 +134,13 @@ class Scanner:
             older = await self._scan(starts, page.starts, deadline_s, keep_newest=True)
             if older.remaining:
                 break
-            page = replace(older, cursor=page.cursor, ends=page.ends, scanned=page.scanned + older.scanned)
+            page = replace(
+                older,
+                cursor=page.cursor,
+                ends=page.ends,
+                scanned=page.scanned + older.scanned,
+                bare_letters=page.bare_letters + older.bare_letters,
+            )
         return page
 
     async def _scan(self, starts: Offsets, ends: Offsets, deadline_s: float, *, keep_newest: bool) -> Page:
@@ -129,12 +148,28 @@ class Scanner:
         page = Page(starts=dict(starts), cursor=scan.cursor, ends=ends, scanned=scan.read)
         times_ms: dict[int, int] = {}
         while not scan.is_done and time.monotonic() < deadline_s:
+            counters = {key.partition: itertools.count(scan.read[key] + 1) for key in ends}
             records = await scan.poll()
+            read = [next(counters[record.partition]) for record in records]
+            if not self.wanted.is_empty:
+                page.bare_letters += count_bare_letters(records)
             limit = None if keep_newest else RESULTS_MAX - len(page.matches)
             matches = await self.decoding.select(records, self.wanted, self.decodings, limit)
-            for _, record, decoded in matches:
+            for number, record, decoded in matches:
                 times_ms[record.partition] = max(record.timestamp, times_ms.get(record.partition, -1))
-                page.add(times_ms[record.partition], record, decoded, self.columns)
+                page.add(times_ms[record.partition], record, decoded, self.columns, read[number])
             if len(matches) == limit:
                 scan.stop_before(records[matches[-1].number + 1 :])
         return page
+
+
+def count_bare_letters(records: Iterable[ConsumerRecord]) -> int:
+    bare = (each for each in records if each.value is None and each.key is None and each.headers)
+    return sum(letter.lacks_copy(each) for each in bare if (letter := dead_letter_of(each)))
+
+
+def describe_bare_letters(number: int) -> list[str]:
+    if not number:
+        return []
+    problem = f"the filters saw no job in {count(number, 'dead letter')} without a copy"
+    return [f"{problem} -> search in the tab of dead letters, which reads the original jobs"]

@@ -36,6 +36,9 @@ def record_view(
         "header_size": sum(len(name.encode()) + len(value or b"") for name, value in record.headers),
         "cells": [cell and one_line(cell[:_FIELD_BYTES_MAX]) for cell in cells],
         "origin": letter and printable(letter.origin.topic),
+        # The partition and the offset of a dead letter's job.
+        "original": (letter.origin.partition, letter.offset) if letter and letter.offset >= 0 else None,
+        "lacks_copy": letter is not None and letter.lacks_copy(record),
     }
 
 

@@ -11,6 +11,7 @@ from client.consumer.record_reader import ConsumerRecord
 from cluster.diagnostics.printable import one_line
 from cluster.ids import format_uuid
 from tools.console.decoding import decodings_of
+from tools.console.new_records import SchemaGuard
 from tools.console.records import record_at
 from tools.console.records import resend as resend_without_entry
 from tools.console.scans import Steps, StepTimer
@@ -19,6 +20,7 @@ from tools.console.session import Session
 from tools.http.arguments import INT32_MAX, Arguments, BadRequest
 from tools.positions import AtOffset
 from tools.replay.audience import Audience
+from tools.replay.dead_letters import dead_letter_of
 from tools.replay.editing import ValueEncoder, editable_text
 from tools.replay.originals import NoOriginal
 from tools.replay.plan import Group, Kind
@@ -64,7 +66,12 @@ async def send_one(session: Session, arguments: Arguments) -> dict[str, Any]:
         (record,) = records
         # This refuses a value that the page cannot have shown as text.
         editable_text(record, decoded := await _decoded_value(session, record))
-        return [await asyncio.to_thread(encoder.encode, record, decoded, text)]
+        value = await asyncio.to_thread(encoder.encode, record, decoded, text)
+        if (letter := dead_letter_of(record)) is not None:
+            await SchemaGuard(session.registry, letter.origin.topic, arguments).check_all(
+                [(None, value, record.headers)]
+            )
+        return [value]
 
     steps = _steps(session, arguments, choice, sends=True, edit=edit if arguments.flag("is_changed") else None)
     return await session.scans.start(steps)
@@ -81,20 +88,33 @@ async def resend(session: Session, arguments: Arguments) -> dict[str, Any]:
         return await resend_without_entry(session, arguments)
     choice = replace(_one_record(arguments), to=to, uncommitted=True)
     run = await _run(session, arguments, choice)
-    if run.question is not None:
-        return {"question": one_line(run.question)}
+    if _needs_choice(run):
+        return _choices(run)
     warning = {}
     if run.plan.groups and not (run.sent or run.unsent or run.plan.blocked):
         warning = {"warning": f"this record was sent to {to} before"}
         if arguments.flag("once"):
             return warning
         run = await _run(session, arguments, replace(choice, repeats=True))
-        if run.question is not None:
-            return {"question": one_line(run.question)} | warning
+        if _needs_choice(run):
+            return _choices(run) | warning
     if (written := run.last_written) is None:
         problems = [*run.problems, *(each.obstacle for each in run.plan.groups if each.obstacle)]
         raise BadRequest(problems[0] if problems else f"{choice.topic} no longer has a record there -> search again")
     return {"partition": written.partition, "offset": written.offset, "notes": run.notes} | warning
+
+
+def _needs_choice(run: Replay) -> bool:
+    return run.question is not None or run.superseded_waiting > 0
+
+
+def _choices(run: Replay) -> dict[str, Any]:
+    """Return what the page must ask before all that waits can be sent."""
+    return {
+        "question": run.question and one_line(run.question),
+        "allows_failed_group": run.allows_failed_group,
+        "superseded": run.superseded_waiting,
+    }
 
 
 async def _run(session: Session, arguments: Arguments, choice: Choice) -> Replay:
@@ -141,6 +161,13 @@ def _choice_of(arguments: Arguments) -> Choice:
 async def _open(session: Session, arguments: Arguments, choice: Choice) -> AsyncIterator[Replay]:
     if arguments.has("audience"):
         choice = replace(choice, audience=Audience(arguments.choice("audience", list(Audience))))
+    if arguments.flag("replaces_newer"):
+        choice = replace(choice, superseded="send")
+    if choice.to is not None:
+        guard = SchemaGuard(session.registry, choice.to, arguments)
+        choice = replace(
+            choice, check=lambda records: guard.check_all((it.key, it.value, it.headers) for it in records)
+        )
     async with open_replay(session.config_for({**PRODUCER_KEYS, **CONSUMER_KEYS}), session.decoding, choice) as run:
         if arguments.has("topic_id") and arguments.text("topic_id") != format_uuid(run.source.topic_id):
             raise BadRequest(f"{choice.topic} was deleted and created again -> load the page again")
@@ -159,23 +186,27 @@ async def _steps(
                         yield _progress(run)
                         timer.restart()
     question = run.question and one_line(run.question)
-    yield _progress(run) | {
-        "is_done": True,
-        "topic_id": format_uuid(run.source.topic_id),
-        "ends": {key.partition: end for key, end in run.ends.items()},
-        "ages": fixed_ages(arguments, choice.start, choice.until),
-        "groups": list(map(_group_view, run.plan.groups)),
-        "notes": run.notes + run.problems,
-        "problems": run.problems + ([f"{question}, so nothing was sent"] if sends and question else []),
-        "question": question,
-    }
+    yield (
+        _progress(run)
+        | _choices(run)
+        | {
+            "is_done": True,
+            "topic_id": format_uuid(run.source.topic_id),
+            "ends": {key.partition: end for key, end in run.ends.items()},
+            "ages": fixed_ages(arguments, choice.start, choice.until),
+            "groups": [_group_view(run, each) for each in run.plan.groups],
+            "notes": run.notes + run.problems,
+            "problems": run.problems + ([f"{question}, so nothing was sent"] if sends and question else []),
+        }
+    )
 
 
 def _progress(run: Replay) -> dict[str, Any]:
     return {"progress": run.scan.describe() if run.scan else "", "sent": run.sent, "gone": run.gone}
 
 
-def _group_view(group: Group) -> dict[str, Any]:
+def _group_view(run: Replay, group: Group) -> dict[str, Any]:
+    question, allows_failed_group = run.audience_of(group)
     destination, error, failed = group.kind
     return {
         "kind": group.kind,
@@ -184,6 +215,10 @@ def _group_view(group: Group) -> dict[str, Any]:
         "group": one_line(failed),
         "obstacle": group.obstacle and one_line(group.obstacle),
         "waiting": group.waiting,
+        "gone": group.gone,
+        "superseded": group.superseded,
+        "question": question and one_line(question),
+        "allows_failed_group": allows_failed_group,
         "sent": group.sent,
         "first": group.first,
     }

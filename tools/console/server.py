@@ -2,7 +2,7 @@
 
 import asyncio
 import socket
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack
 
@@ -26,7 +26,10 @@ async def serve(
 
 async def serve_clusters(clusters: Sequence[ShownCluster], listener: socket.socket, policy: AccessPolicy) -> None:
     """Serve until SIGINT or SIGTERM. Raises ConfigError, and any unexpected error of a monitor."""
-    sessions = {each.name: _session_of(each, policy) for each in clusters}
+    read_only = {each.name: _session_of(each, policy, ()) for each in clusters if policy.read_only or each.read_only}
+    sessions = {
+        each.name: read_only.get(each.name) or _session_of(each, policy, read_only.values()) for each in clusters
+    }
     server = uvicorn.Server(server_config(route_by_cluster(sessions, policy)))
     # Requests that wait for one cluster's registry or host names must leave threads for the other clusters.
     asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(CONNECTIONS_MAX))
@@ -36,6 +39,9 @@ async def serve_clusters(clusters: Sequence[ShownCluster], listener: socket.sock
 
     async with AsyncExitStack() as stack:
         monitors = [await stack.enter_async_context(session.running()) for session in sessions.values()]
+        # A cluster may be replaced before its first page is opened.
+        learning = asyncio.gather(*(session.learn_id() for session in sessions.values()), return_exceptions=True)
+        stack.callback(learning.cancel)
         for monitor in monitors:
             # Without its monitor, a page would show an old state as current.
             monitor.add_done_callback(stop)
@@ -45,10 +51,16 @@ async def serve_clusters(clusters: Sequence[ShownCluster], listener: socket.sock
                 monitor.result()
 
 
-def _session_of(cluster: ShownCluster, policy: AccessPolicy) -> Session:
+def _session_of(cluster: ShownCluster, policy: AccessPolicy, read_only_sessions: Collection[Session]) -> Session:
     read_only = policy.read_only or cluster.read_only
     try:
-        return Session(cluster.registry, read_only=read_only, nodes=cluster.nodes, faults=cluster.faults)
+        return Session(
+            cluster.registry,
+            read_only=read_only,
+            nodes=cluster.nodes,
+            faults=cluster.faults,
+            read_only_sessions=read_only_sessions,
+        )
     except ConfigError as error:
         if not cluster.name:
             raise

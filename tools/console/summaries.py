@@ -20,6 +20,7 @@ from client.network.metadata import NO_LEADER
 from cluster.diagnostics.printable import one_line
 from cluster.ids import TopicPartition, format_uuid
 from tools.console.decoding import decodings_of
+from tools.console.record_scan import count_bare_letters, describe_bare_letters
 from tools.console.record_views import record_view
 from tools.console.records import consumer_settings, describe_offline
 from tools.console.scans import Steps, StepTimer
@@ -50,7 +51,7 @@ class _Search:
         self._decoding, self._scan, self._notes = session.decoding, scan, notes
         self._wanted, self.decodings = selection_of(arguments), decodings_of(arguments)
         self.topic_ids = topic_ids
-        self.matches = 0
+        self.matches = self._bare_letters = 0
         self.timer = StepTimer()
 
     async def batches(
@@ -60,6 +61,8 @@ class _Search:
         async for records in self._scan.batches(_STALL_TIMEOUT_MS):
             matches = await self._decoding.select(records, self._wanted, self.decodings, required=required)
             self.matches += len(matches)
+            if not self._wanted.is_empty:
+                self._bare_letters += count_bare_letters(records)
             yield records, matches
 
     async def fill(
@@ -85,6 +88,7 @@ class _Search:
 
     def result(self, notes: list[str]) -> dict[str, Any]:
         notes = self._notes + self._wanted.notes() + self._wanted.undecoded_notes() + notes
+        notes += describe_bare_letters(self._bare_letters)
         return self.progress() | {"is_done": True, "notes": notes}
 
 

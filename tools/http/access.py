@@ -29,6 +29,10 @@ _READING_POSTS: Final = (
 )
 
 
+def is_change(method: str, path: str) -> bool:
+    return method not in ("GET", "HEAD") and path not in _READING_POSTS
+
+
 class Refusal(NamedTuple):
     status: int
     message: str
@@ -62,7 +66,7 @@ class AccessPolicy:
         # A page of another origin cannot send this content type without the server's consent.
         if method not in ("GET", "HEAD") and headers.get("content-type", "").partition(";")[0] != "application/json":
             return Refusal(415, "send the request with Content-Type: application/json")
-        if self.read_only and method not in ("GET", "HEAD") and path not in _READING_POSTS:
+        if self.read_only and is_change(method, path):
             return Refusal(403, READ_ONLY_REFUSAL)
         return None
 

@@ -70,7 +70,7 @@ class Snapshot:
         brokers = {broker.node_id: broker for broker in (*health.cluster.brokers, *health.cluster.fenced)}
         controllers = {voter.node_id: (voter, state) for voter, state in (*health.observers(), *health.controllers())}
         partitions, missing = health.partitions, health.missing_brokers
-        leads = Counter(partition.leader_id for partition in partitions)
+        leads = Counter(row.leader for row in self.partitions)
         holds = Counter(replica for partition in partitions for replica in partition.replicas)
         rows = []
         for node_id in sorted({*brokers, *controllers, *missing}):
@@ -96,7 +96,8 @@ class Snapshot:
     @cached_property
     def partitions(self) -> list[PartitionRow]:
         """All partitions, sorted by topic and number."""
-        rows = []
+        # Without a controller, the metadata keeps naming a dead leader.
+        rows, dead = [], self.health.silent_brokers if self.health.has_no_controller else frozenset()
         for topic in self.health.topics:
             for partition in topic.partitions.values():
                 key = TopicPartition(topic.name, partition.partition)
@@ -109,7 +110,7 @@ class Snapshot:
                         topic=topic.name,
                         partition=partition.partition,
                         internal=topic.is_internal,
-                        leader=partition.leader_id,
+                        leader=-1 if partition.leader_id in dead else partition.leader_id,
                         epoch=partition.leader_epoch,
                         high_watermark=self.high_watermarks.get(key),
                         replicas=tuple(replicas),

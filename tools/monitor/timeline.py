@@ -85,6 +85,8 @@ class Timeline:
         self._shutdowns: dict[int, Incident] = {}
         #: The time, node and title of each fault that the user caused.
         self._faults: deque[tuple[int, int, str]] = deque(maxlen=_INCIDENTS_MAX)
+        #: When each outage began and ended.
+        self._outages: deque[tuple[int, int]] = deque(maxlen=_INCIDENTS_MAX)
         #: Since when no active controller has been seen, and whether an event reports that.
         self._lost_ms: int | None = None
         self._is_loss_reported = False
@@ -94,14 +96,21 @@ class Timeline:
 
     @property
     def incidents(self) -> list[Incident]:
-        """A fault of the user is the cause of its node's next incident, if that follows soon."""
+        """A fault of the user is the cause of its node's next incident, if that follows soon.
+
+        Without a quorum, the controllers decide nothing. An incident that has waited for one gets its fault's time.
+        """
         incidents = list(self._incidents)
         for time_ms, node_id, title in self._faults:
-            for index, each in enumerate(incidents):
-                if each.node_id == node_id and 0 <= each.time_ms - time_ms <= _CONSEQUENCE_MS:
-                    incidents[index] = replace(each, cause=title)
-                    break
-        return incidents
+            found = next((each for each in incidents if each.node_id == node_id and each.time_ms >= time_ms), None)
+            if found is None:
+                continue
+            recoveries = (end for start, end in self._outages if start - _CONSEQUENCE_MS <= time_ms <= end)
+            if any(0 <= found.time_ms - end <= _CONSEQUENCE_MS for end in recoveries):
+                incidents[incidents.index(found)] = replace(found, cause=title, time_ms=time_ms)
+            elif found.time_ms - time_ms <= _CONSEQUENCE_MS:
+                incidents[incidents.index(found)] = replace(found, cause=title)
+        return sorted(incidents, key=lambda each: each.time_ms)
 
     def add_fault(self, time_ms: int, node_id: int, title: str) -> None:
         self._faults.append((time_ms, node_id, title))
@@ -118,6 +127,7 @@ class Timeline:
                 self._is_loss_reported = True
             return
         if self._lost_ms is not None and self._is_loss_reported:
+            self._outages.append((self._lost_ms, time_ms))
             after = f"{round((time_ms - self._lost_ms) / 1000):,} s" if is_continuous else "an unknown time"
             self.add(time_ms, Source.OBSERVATION, f"the controllers have a quorum again, after {after}")
             # Without an earlier decision, the next decisions are the whole history from before the outage.

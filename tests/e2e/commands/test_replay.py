@@ -203,7 +203,7 @@ def test_the_console_sends_only_what_its_preview_has_shown(lab):
         "ends": plan["ends"],
         "kinds": [it["kind"] for it in plan["groups"] if it["error"] == "odd #"],
     }
-    assert "created again" in console.post("replay/send", 400, **request, topic_id="other")["error"]
+    assert "created again" in console.post("replay/send", 409, **request, topic_id="other")["error"]
     assert scan(console, "replay/send", **request, topic_id=plan["topic_id"])["sent"] == 1
     assert values(cluster, "shown") == [b"1"]
 
@@ -220,10 +220,11 @@ def test_a_compacted_topic_is_a_table_behind_transactions_and_can_be_emptied(lab
         table = scan(console, "records/latest", topic="table")
         assert [each["value"]["text"] for each in table["records"]] == ["committed"]
         assert table["notes"] == ["an open transaction holds back 1 offset"]
-        counted = command("consume", "table", "--count-by", "@.value", "--json")
-        assert counted.stdout == '{"value": "committed", "count": 1}\n'
+        counted = command("consume", "table", "--count-by", "@.value", "--json", "--timeout", "3s")
+        assert (counted.returncode, counted.stdout) == (1, "")
         assert "an open transaction holds back 1 offset" in counted.stderr
-        searched = command("consume", "table", "--until", "end", "--key", "k", "-X", "isolation.level=read_committed")
+        searched = command("consume", "table", "--until", "end", "--key", "k", "--timeout", "3s")
+        assert (searched.returncode, searched.stdout) == (1, "committed\n")
         assert "an open transaction holds back 1 offset" in searched.stderr
         producer.commit()
     assert values(cluster, "table") == [b"committed", b"open"]

@@ -153,9 +153,21 @@ class Figures(ToolCluster):
             total = sum(name in self.topics_of(each) for each in (*GROUPS, QUEUE, LIVE))
             assert listed["by_topic"].get(name, {"total": 0})["total"] == total, f"console: the groups of {name}"
         if self.is_healthy:
-            shown = [self.waiting(row["group_id"], topic) for row in listed["groups"]]
+            rows = list(listed["groups"])
+            for page in range(1, -(-listed["total"] // listed["page_size"])):
+                rows += (await self.get("groups", topic=topic or "", sort="Lag", descending="true", page=page))[
+                    "groups"
+                ]
+            shown = [self.waiting(row["group_id"], topic) for row in rows]
             largest = sorted((self.waiting(name, topic) for name in (*GROUPS, QUEUE, LIVE)), reverse=True)
-            assert shown == largest[: len(shown)], f"console: the most lagging groups in {topic}: {listed['groups']}"
+            assert sorted(shown, reverse=True) == largest[: len(shown)], f"console: the lagging groups in {topic}"
+            assert listed["lag_max"] == largest[0], f"console: the largest lag in {topic}"
+            # A group without members counts with its lower bound.
+            ranks = [
+                ((it["lag"] or 0) if it["state"] == "Empty" else most, most)
+                for it, most in zip(rows, shown, strict=True)
+            ]
+            assert ranks == sorted(ranks, reverse=True), f"console: the order in {topic}: {rows}"
         for row in listed["groups"]:
             name = row["group_id"]
             bounds = {self.waiting(name, topic)} | (set() if self.is_healthy else {None})

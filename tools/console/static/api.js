@@ -1,6 +1,9 @@
 // Requests to the console's server.
 
 const TOKEN_KEY = "blumfeld.token";
+const CLUSTER_HEADER = "X-Blumfeld-Cluster";
+/** The id of the first cluster that this page has shown. The server refuses its changes of any other. */
+let clusterId;
 
 export class ApiError extends Error {
   /** `code` is TOKEN_REQUIRED, the name of a Kafka error, or missing. */
@@ -22,6 +25,7 @@ export const post = (path, body = {}) => request(`api/${path}`, { method: "POST"
 async function request(url, options) {
   const token = encodeURIComponent(localStorage.getItem(TOKEN_KEY) || "none");
   const headers = { "Content-Type": "application/json", "X-Blumfeld-Token": token };
+  if (clusterId) headers[CLUSTER_HEADER] = clusterId;
   // fetch refuses an address with a user and a password, which a relative one would inherit from the page.
   const address = new URL(url, location.origin + location.pathname);
   let response;
@@ -30,6 +34,7 @@ async function request(url, options) {
   } catch {
     throw new ApiError(0, "The console's server does not respond -> start it again: blumfeld up, or blumfeld console");
   }
+  clusterId ??= response.headers.get(CLUSTER_HEADER);
   const body = await response.json().catch(() => undefined);
   if (body === undefined || (!response.ok && !body?.error)) {
     const advice = response.status === 401 ? " -> reload the page, and sign in to the proxy" : "";

@@ -122,7 +122,8 @@ export function clusterPage({ show, showStatus, guard, signal }) {
           class: node.process !== "running" && action !== "kill" ? "primary" : "danger",
           "aria-disabled": busyNodes.has(node.id) && "true",
           "aria-label": `${label} node ${node.id}`,
-          onclick: () => actOnNode(node.id, action),
+          // The second click of a double click would hit the button that has replaced this one.
+          onclick: ({ detail }) => detail > 1 || actOnNode(node.id, action),
         },
         label,
       );
@@ -192,7 +193,10 @@ export function clusterPage({ show, showStatus, guard, signal }) {
   }
 
   function chartCard({ id, title, unit, curves }) {
-    const latest = ({ points, field }) => format.sum(points.at(-1)?.[field], points.at(-1)?.[`is_${field}_partial`]);
+    const latest = ({ points, field }) => {
+      const point = view.status.verdict === "unreachable" ? null : points.at(-1);
+      return format.sum(point?.[field], point?.[`is_${field}_partial`]);
+    };
     const entry = (curve) => h("span", h("i.swatch", { class: curve.color }), `${curve.name} `, h("b", latest(curve)));
     return card(
       title,

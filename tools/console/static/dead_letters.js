@@ -16,15 +16,27 @@ const AUDIENCES = [
 ];
 
 /** The fields of a dialog that ask which groups should handle the records, because of the server's `question`. */
-export const audienceFields = (question) =>
-  h(
+export function audienceFields({ question, allows_failed_group: allowsFailedGroup }) {
+  const audiences = AUDIENCES.filter(([value]) => allowsFailedGroup || value !== "failed-group");
+  return h(
     "div.stack",
     notice("warn", question),
-    field("Send for", select("audience", AUDIENCES, "", { required: true })),
+    field("Send for", select("audience", audiences, "", { required: true })),
     h("p.muted", "Only Consumer.run passes over the records of another group. Other clients handle them again."),
   );
+}
 
-const canBeSent = (group) => group.waiting > 0 && !group.obstacle && group.error != null;
+/** Without this choice, a record keeps waiting if its key has a newer value in a compacted topic. */
+export const supersededField = (number) =>
+  checkbox(`Replace the newer values of ${format.count(number, "record")} in the compacted topic`, {
+    name: "replaces_newer",
+  });
+
+const offered = (group) => group.waiting - group.gone;
+
+const canBeSent = (group) => offered(group) > 0 && !group.obstacle && group.error != null;
+
+const sumOf = (groups, pick) => groups.reduce((total, group) => total + pick(group), 0);
 
 export function deadLettersTab({ show, signal, query }, topic) {
   const scans = scanRunner(signal, render);
@@ -47,19 +59,26 @@ export function deadLettersTab({ show, signal, query }, topic) {
   function confirm() {
     const searched = values;
     if (visibleValues(searched) !== searched) return toast("The filters have changed, so choose the errors again");
-    const { ages, ends, topic_id, notes, question } = plan;
-    const body = { ...inUtc(values), ...ages, topic, ends, topic_id, kinds: [...chosen].map((group) => group.kind) };
+    const { ages, ends, topic_id, notes } = plan;
+    const groups = [...chosen];
+    const body = { ...inUtc(values), ...ages, topic, ends, topic_id, kinds: groups.map((group) => group.kind) };
     const totals = new Map();
-    for (const { destination, waiting } of chosen) totals.set(destination, (totals.get(destination) ?? 0) + waiting);
+    for (const each of groups) totals.set(each.destination, (totals.get(each.destination) ?? 0) + offered(each));
+    const question = [...new Set(groups.map((group) => group.question))].filter(Boolean).join("; ");
+    const allows_failed_group = groups.some((group) => group.allows_failed_group);
+    const superseded = sumOf(groups, (group) => group.superseded);
     const rows = [...totals].map(([name, number]) => [name, name, format.number(number)]);
     const fields = [
-      table(["To", "#Records"], rows),
+      table(["To", "#Dead letters"], rows),
       h("p.muted", CONSEQUENCE),
+      new Set(groups.map((group) => group.group)).size > 1 &&
+        h("p.muted", "For all groups, a record that has failed in several groups is sent only once."),
       notes.length > 0 && notice("warn", ...notes),
-      question && audienceFields(question),
+      question && audienceFields({ question, allows_failed_group }),
+      superseded > 0 && supersededField(superseded),
     ];
-    dialog("Send the dead letters back", "Send", fields, ({ audience }) => {
-      send({ ...body, audience });
+    dialog("Send the dead letters back", "Send", fields, (answers) => {
+      send({ ...body, ...answers });
     });
   }
 
@@ -89,6 +108,8 @@ export function deadLettersTab({ show, signal, query }, topic) {
           error ? h("code", error) : h("i.muted", group.destination ? "no error is named" : "not dead letters"),
         ),
         group.destination && group.obstacle && h("div.muted", format.sentence(group.obstacle.replace(" -> ", ": "))),
+        group.gone > 0 &&
+          h("div.muted", `${format.number(group.gone)} cannot be sent: there is no copy, and the original is deleted.`),
       ],
       group.obstacle ? group.destination || "–" : link("topics", group.destination),
       group.group || "–",
@@ -110,7 +131,7 @@ export function deadLettersTab({ show, signal, query }, topic) {
 
   function render() {
     if (signal.aborted) return;
-    const waiting = [...chosen].reduce((total, group) => total + group.waiting, 0);
+    const waiting = sumOf([...chosen], offered);
 
     show(
       card(
@@ -153,11 +174,18 @@ export async function repair(topic, { partition, offset, topic_id, origin }) {
   const fields = [
     h("p", "To ", h("strong", origin)),
     problem ? h("p.muted", `The value cannot be changed here: ${problem.split(" -> ")[0]}.`) : field("Value", editor),
+    !problem && checkbox("Send without encoding", { name: "unencoded" }),
     h("p.muted", CONSEQUENCE),
   ];
-  dialog(`Send ${topic}/${partition} @ ${offset} back`, "Send", fields, async ({ value, audience }) => {
-    const result = await runScan("replay/send-one", { ...place, value, audience, is_changed: editor.value !== shown });
-    if (result.question) return audienceFields(result.question);
+  dialog(`Send ${topic}/${partition} @ ${offset} back`, "Send", fields, async (answers) => {
+    const result = await runScan("replay/send-one", { ...place, ...answers, is_changed: editor.value !== shown });
+    if (result.question || result.superseded > 0)
+      return h(
+        "div.stack",
+        result.question && audienceFields(result),
+        result.superseded > 0 && supersededField(result.superseded),
+        answers.audience && h("input", { type: "hidden", name: "audience", value: answers.audience }),
+      );
     const [group] = result.groups;
     if (!group) throw new Error("The record is not committed, or no longer exists");
     if (!result.sent) throw new Error(group.obstacle || result.problems[0] || "This dead letter was sent back before");

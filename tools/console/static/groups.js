@@ -59,10 +59,15 @@ const groupRow = (group) => [
 /** List all groups, or those that read `topic` with their lag in that topic. */
 export function groupsCard({ show, guard, signal }, topic) {
   let filter = fromAddress("filter");
-  const order = sorting({ Name: null, State: null, Lag: null }, () => refresh(), { title: "Lag", descending: true });
+  let page = 0;
+  const goTo = (number) => {
+    page = number;
+    refresh();
+  };
+  const order = sorting({ Name: null, State: null, Lag: null }, () => goTo(0), { title: "Lag", descending: true });
   const onchange = (text) => {
     filter = text;
-    refresh();
+    goTo(0);
   };
   const render = (warnings, ...content) =>
     show(
@@ -75,11 +80,12 @@ export function groupsCard({ show, guard, signal }, topic) {
       guard(async () => {
         const list = await get("groups", {
           filter,
+          page,
           topic: topic ?? "",
           sort: order.title,
           descending: order.descending,
         });
-        const { groups, total } = list;
+        const { groups } = list;
         const warnings = groupWarnings(list);
         const advice = filter
           ? "Change the filter."
@@ -91,11 +97,7 @@ export function groupsCard({ show, guard, signal }, topic) {
             : warnings.length
               ? empty("Unknown", "Some groups could not be read.")
               : empty("No groups", advice),
-          total > groups.length &&
-            h(
-              "p.muted",
-              `The first ${groups.length} of ${format.count(total, "group")}. Sort or filter to see others.`,
-            ),
+          pager(list, goTo),
           topic && groups.length > 0 && h("p.legend", `The lag is that in ${topic} only.`),
         );
       }),
@@ -235,9 +237,10 @@ export function groupPage({ show, guard, signal }, name) {
     show(
       heading(
         [h("a", { href: "#/groups" }, "Groups"), h("span.muted", " / "), name],
-        changeButton("Delete group", remove, "danger"),
+        changeButton("Delete group", () => remove(group), "danger"),
         changeButton("Move offsets", () => moveOffsets(group), "primary"),
       ),
+      group.dead_letter_problem && notice("bad", group.dead_letter_problem),
       h(
         "div.split",
         h(
@@ -252,7 +255,7 @@ export function groupPage({ show, guard, signal }, name) {
                 : stat("Waiting", format.sum(group.total_waiting, group.is_partial)),
               isShare && stat("Delayed", format.number(group.total_delayed)),
               isShare && stat("Held", format.number(group.total_held)),
-              isShare && stat("Given up", format.number(group.total_given_up)),
+              isShare && stat("Given up", format.sum(group.total_given_up, Boolean(group.dead_letter_problem))),
               stat("Members", group.members.length),
               stat("Protocol", group.type),
               stat("Coordinator", `node ${group.coordinator}`),
@@ -277,8 +280,13 @@ export function groupPage({ show, guard, signal }, name) {
     );
   }
 
-  function remove() {
-    confirmByName("Delete", name, "The group is deleted with its offsets. It must have no members.", async () => {
+  function remove({ type, dead_letter_problem: problem }) {
+    const consequences = [
+      "The group is deleted with its offsets. It must have no members.",
+      type === "share" && "Jobs that are given up, and whose dead letters are not written yet, are discarded.",
+      problem && "Its dead letters cannot be written now, so repair their topic first.",
+    ];
+    confirmByName("Delete", name, consequences.filter(Boolean).join(" "), async () => {
       await post("group/delete", { name });
       toast(`Deleted ${name}`);
       location.hash = "#/groups";

@@ -5,6 +5,7 @@ import { encodingFields } from "./encoding.js";
 import * as format from "./format.js";
 import { preview } from "./record.js";
 import { scanRunner } from "./scan.js";
+import { withShownId } from "./shown_topics.js";
 import { changeButton, dialog, field, select } from "./widgets.js";
 
 const PIECE_BYTES = 512 * 1024;
@@ -51,7 +52,7 @@ export function fileLoader(topic, signal, render, onLoaded) {
     render();
   }
 
-  async function askForFile() {
+  async function askForFile(topic_id) {
     const input = (name, placeholder) => h("input", { name, placeholder, value: last[name], autocomplete: "off" });
     const fields = [
       field("File", h("input", { name: "file", type: "file", required: true })),
@@ -66,18 +67,18 @@ export function fileLoader(topic, signal, render, onLoaded) {
         "div.fields",
         field("Character encoding", input("encoding", "UTF-8, or cp1252, utf-16")),
         field("Delimiter of CSV", input("delimiter", "the header's; \\t is a tab")),
-        field("Title lines of CSV", input("skip_lines", "0")),
+        field("Title lines of CSV", input("skip_lines", "none")),
       ),
       await encodingFields(topic, last, "Encode with the schema of"),
     ];
     dialog(`Load a file into ${topic}`, "Check", fields, (values) => {
       last = values;
-      check(values);
+      check({ ...values, topic_id });
     });
   }
 
   return {
-    button: () => !scans.isRunning && changeButton("Load file", askForFile),
+    button: () => !scans.isRunning && changeButton("Load file", withShownId(topic, askForFile)),
     view: () => scans.view() && h("div.stack.outcome", { "data-key": "file" }, scans.view(), checked?.()),
   };
 }

@@ -1,12 +1,12 @@
 // What can be done with all matches of a search, and not only the listed ones: count, export and copy them.
 
-import { audienceFields } from "./dead_letters.js";
+import { audienceFields, supersededField } from "./dead_letters.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
 import { save } from "./record.js";
 import { scanRunner } from "./scan.js";
 import { inUtc } from "./search_form.js";
-import { changeButton, dialog, field, notice, table, toast } from "./widgets.js";
+import { changeButton, checkbox, dialog, field, notice, table, toast } from "./widgets.js";
 
 /** `valuesNow` returns the values that the form shows. Without a `topic`, those name the topics. */
 export function matchActions(topic, signal, valuesNow, render) {
@@ -54,22 +54,27 @@ export function matchActions(topic, signal, valuesNow, render) {
     ]);
   }
 
-  async function previewCopy(to) {
-    const body = { ...request(), to };
+  async function previewCopy(destination) {
+    const { to } = destination;
+    const body = { ...request(), ...destination };
     const plan = await run("Reading", "replay/preview", body);
     if (!plan) return;
     const sum = (name) => plan.groups.reduce((total, group) => total + group[name], 0);
     const obstacle = plan.groups.find((group) => group.obstacle)?.obstacle;
-    async function copy(audience) {
-      if (JSON.stringify({ ...request(), to }) !== JSON.stringify(body)) return previewCopy(to);
+    async function copy(answers) {
+      if (JSON.stringify({ ...request(), ...destination }) !== JSON.stringify(body)) return previewCopy(destination);
       const { ages, ends, topic_id } = plan;
-      const result = await run("Copying", "replay/send", { ...body, ...ages, ends, topic_id, audience });
-      if (result?.question) ask(result.question);
+      const result = await run("Copying", "replay/send", { ...body, ...ages, ends, topic_id, ...answers });
+      if (result?.question) ask(result);
       else if (result) toast(`Copied ${format.count(result.sent, "record")} to ${to}`);
     }
-    function ask(question) {
-      dialog("Send the dead letters back", "Send", audienceFields(question), ({ audience }) => {
-        copy(audience);
+    function ask(found) {
+      const fields = [
+        found.question && audienceFields(found),
+        found.superseded > 0 && supersededField(found.superseded),
+      ];
+      dialog(found.question ? "Send the dead letters back" : `Copy to ${to}`, "Send", fields, (answers) => {
+        copy(answers);
       });
     }
     const before = sum("sent") ? ` ${format.number(sum("sent"))} were copied before, and are left out.` : "";
@@ -78,8 +83,9 @@ export function matchActions(topic, signal, valuesNow, render) {
         ? notice("bad", obstacle)
         : h(
             "div.tools",
-            `${format.count(sum("waiting"), "record")} would be copied to ${to}, where every group reads them.${before}`,
-            sum("waiting") > 0 && changeButton("Copy now", () => copy(), "primary"),
+            `${format.count(sum("waiting") - sum("gone"), "record")} would be copied to ${to}, where every group reads them.${before}`,
+            sum("waiting") > sum("gone") &&
+              changeButton("Copy now", () => (plan.superseded > 0 ? ask(plan) : copy()), "primary"),
           ),
     );
   }
@@ -96,9 +102,10 @@ export function matchActions(topic, signal, valuesNow, render) {
     const fields = [
       h("p.muted", "The committed matches keep their bytes and get the current time. None is copied twice."),
       field("Topic", h("input", { name: "to", required: true, autocomplete: "off" })),
+      checkbox("Send without encoding", { name: "unencoded" }),
     ];
-    dialog("Copy the matches", "Preview", fields, ({ to }) => {
-      previewCopy(to.trim());
+    dialog("Copy the matches", "Preview", fields, ({ to, unencoded }) => {
+      previewCopy({ to: to.trim(), unencoded });
     });
   }
 

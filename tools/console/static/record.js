@@ -2,7 +2,7 @@
 
 import { get, post } from "./api.js";
 import { clusterName } from "./clusters.js";
-import { audienceFields, repair } from "./dead_letters.js";
+import { audienceFields, repair, supersededField } from "./dead_letters.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
 import { typeName, versionLink } from "./schema_text.js";
@@ -59,19 +59,24 @@ export function recordRow(topic, record, render) {
     const fields = [
       h("p.muted", `The record keeps its key, value and headers, and gets the current time.${toOrigin}`),
       field("Topic", h("input", { name: "to", value: record.origin ? "" : topic, required: true })),
+      checkbox("Send without encoding", { name: "unencoded" }),
     ];
-    dialog(`Send ${topic}/${partition} @ ${offset} again`, "Send", fields, async ({ to, repeats, audience }) => {
+    dialog(`Send ${topic}/${partition} @ ${offset} again`, "Send", fields, async ({ repeats, ...chosen }) => {
       const place = { topic, topic_id, partition, offset };
-      const result = await post("record/resend", { ...place, to, audience, once: repeats !== true });
+      const result = await post("record/resend", { ...place, ...chosen, once: repeats !== true });
       if (result.offset == null)
         return h(
           "div.stack",
           result.warning && notice("warn", result.warning),
           result.warning && checkbox("Send it once more", { name: "repeats", checked: repeats === true }),
-          result.question && audienceFields(result.question),
+          result.question && audienceFields(result),
+          chosen.audience && h("input", { type: "hidden", name: "audience", value: chosen.audience }),
+          result.superseded > 0 && supersededField(result.superseded),
         );
       const notes = [result.warning, ...(result.notes ?? [])].filter(Boolean);
-      toast([`Written to ${to}, partition ${result.partition}, at offset ${result.offset}`, ...notes].join("; "));
+      toast(
+        [`Written to ${chosen.to}, partition ${result.partition}, at offset ${result.offset}`, ...notes].join("; "),
+      );
     });
   }
 
@@ -101,6 +106,7 @@ export function recordRow(topic, record, render) {
           action("Copy record", async () => copy(await line(), "the record")),
           changeButton("Send again", resend),
           record.origin && changeButton("Repair and send back", () => repair(topic, record)),
+          record.original && h("a", { href: originalAddress(record) }, "Open the original"),
           record.history && h("a", { href: tabAddress(topic, "records", record.history) }, "History of this key"),
         ),
         record.key && part("Key", record.key),
@@ -110,6 +116,9 @@ export function recordRow(topic, record, render) {
       ),
   );
 }
+
+const originalAddress = ({ origin, original: [partition, offset] }) =>
+  tabAddress(origin, "records", { partition, from: offset, until: offset + 1 });
 
 const fetchLine = (topic, { topic_id, partition, offset, decodings }, options) =>
   post("records/export", { topic, topic_id, records: [[partition, offset]], ...decodings, ...options });
@@ -143,7 +152,8 @@ function part(label, payload) {
 }
 
 /** The server reads the columns, as it does for an export. A record that has none of them shows its value. */
-function cells({ cells, value }) {
+function cells({ cells, value, lacks_copy: lacksCopy, origin, original }) {
+  if (lacksCopy && original) return [h("i.muted", `no copy; the job is in ${origin}/${original[0]} @ ${original[1]}`)];
   const isJson = /^\s*[{[]/.test(value?.text ?? "");
   return cells.some((cell) => cell != null || isJson) ? cells.map((cell) => cell ?? "–") : [preview(value)];
 }

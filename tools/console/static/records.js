@@ -8,6 +8,7 @@ import { fileLoader } from "./load_file.js";
 import { matchActions } from "./matches.js";
 import { recordHeadings, recordRow } from "./record.js";
 import { ALL_FIELDS, columnsOf, decodingsOf, inUtc, isFiltered, searchForm, visibleValues } from "./search_form.js";
+import { noteShown, withShownId } from "./shown_topics.js";
 import { card, changeButton, checkbox, dialog, empty, field, menu, notice, pairs, toast } from "./widgets.js";
 
 /** When newer records arrive, the page keeps this many, and drops the oldest. */
@@ -79,6 +80,9 @@ export function recordsTab({ show, signal, query }, topic) {
     const response = await post("records/search", body);
     current.ages ??= response.ages;
     current.latest = response;
+    // A step back begins by reading again what the step before has read below its oldest listed match.
+    if (place.before && !place.cursor) current.scanned -= current.readAgain ?? 0;
+    if (!place.cursor) current.readAgain = response.read_again;
     current.scanned += response.scanned;
     current.found += response.records.length;
     const decodings = decodingsOf(current.values);
@@ -98,6 +102,7 @@ export function recordsTab({ show, signal, query }, topic) {
     const response = await request(current, { cursor: current.response?.cursor });
     if (!response) return;
     if (!current.response) {
+      if (current === search) noteShown(topic, response.topic_id);
       Object.assign(current, { before: response.before, olderMatches: response.omitted, fromMs: response.from_ms });
     } else {
       if (response.deleted) current.rows.push({ gap: `${format.count(response.deleted, "offset")} deleted unread` });
@@ -142,7 +147,7 @@ export function recordsTab({ show, signal, query }, topic) {
       h("button.phone", { onclick: toggleForm, "aria-expanded": String(showsForm) }, "Filters"),
       checkbox("Follow", { onchange: (event) => (following = event.target.checked) }),
       menu("More", actions.buttons(), loader.button()),
-      changeButton("Send record", sendRecord),
+      changeButton("Send record", withShownId(topic, sendRecord)),
     ];
     const newestFirst = isNewestFirst(values);
     const row = (each) => (isRecord(each) ? recordRow(topic, each, render) : h("p.record-gap", each.gap));
@@ -195,7 +200,7 @@ export function recordsTab({ show, signal, query }, topic) {
     );
   }
 
-  async function sendRecord() {
+  async function sendRecord(topic_id) {
     const encoding = await encodingFields(topic, lastSent);
     const value = h("textarea", { name: "value", rows: 5 }, lastSent.value);
     const problem = h("span.muted");
@@ -229,6 +234,7 @@ export function recordsTab({ show, signal, query }, topic) {
       const { partition, offset, warning } = await post("records/send", {
         ...values,
         topic,
+        topic_id,
         headers: pairs(values.headers),
       });
       toast(`Written to partition ${partition} at offset ${offset}${warning ? `; ${warning}` : ""}`);
@@ -271,9 +277,8 @@ function emptyResult(search, newestFirst) {
   if (latest.warning) return empty("Nothing found, but the search is incomplete", "The warning says what it lacks.");
   if (scanned) return empty("No record matches", `Change the filters${before ? ", or search on with Older" : ""}.`);
   if (values.until && !before) return empty("No records in this range", "Change From or Until.");
+  const end = `The highest end offset is ${format.number(response.end_offset)}.`;
+  if (!newestFirst && response.end_offset > 0) return empty("No records from there on", `${end} Change From.`);
   if (!before) return empty("No records", "Tick Follow to wait for some.");
-  return empty(
-    newestFirst ? "No records among the newest offsets" : "No records from there on",
-    `The highest end offset is ${format.number(response.end_offset)}. Older shows the records before.`,
-  );
+  return empty("No records among the newest offsets", `${end} Older shows the records before.`);
 }

@@ -5,8 +5,8 @@ import * as format from "./format.js";
 import { matchActions } from "./matches.js";
 import { recordHeadings, recordRow } from "./record.js";
 import { scanRunner } from "./scan.js";
-import { ALL_FIELDS, columnsOf, decodingsOf, inUtc, searchForm, visibleValues } from "./search_form.js";
-import { card, empty, heading, link } from "./widgets.js";
+import { ALL_FIELDS, columnsOf, decodingsOf, inUtc, searchForm, tabAddress, visibleValues } from "./search_form.js";
+import { card, empty, heading } from "./widgets.js";
 
 const FIELDS = ["topics", ...ALL_FIELDS.filter((name) => name !== "partition")];
 
@@ -36,11 +36,12 @@ export function searchPage({ show, signal, query }) {
     const { values, step, records } = current;
     const columns = columnsOf(values);
     const oldest = records.length < step?.matches ? `; the oldest ${records.length} are shown` : "";
+    const { topics: _, ...filters } = values;
     const inTopic = ([name, matches], index) => [
       index > 0 && ", ",
       format.number(matches),
       " in ",
-      link("topics", name),
+      h("a", { href: tabAddress(name, "records", { from: "beginning", ...filters }) }, name),
     ];
     show(
       heading("Search"),

@@ -20,7 +20,7 @@ const INPUTS = {
   exact_key: ["Exact key"],
   key: ["Key contains"],
   header: ["Header", { placeholder: "name=value" }],
-  text: ["Text contains"],
+  text: ["Text contains", { placeholder: "key or value, not headers" }],
   field: ["JSON field", { placeholder: "user.city=Bonn" }],
   where: ["Where", { placeholder: "@.value.status != 'paid' && @.value.cents > 5000", class: "condition" }],
   error: ["Error contains", { placeholder: "HTTP 503" }],

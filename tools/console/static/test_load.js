@@ -11,9 +11,8 @@ export function loadCard(load, act, isFolded) {
   const isActive = ["starting", "running", "checking"].includes(load.state);
   const acks = h(
     "select",
-    { id: "acks", "aria-label": "Acknowledgements", disabled: isActive },
-    h("option", { value: "all" }, "acks=all"),
-    h("option", { value: "1" }, "acks=1"),
+    { id: "acks", "data-key": `acks ${load.acks}`, "aria-label": "Acknowledgements", disabled: isActive },
+    ["all", "1"].map((value) => h("option", { value, selected: value === load.acks }, `acks=${value}`)),
   );
   const onclick = () =>
     isActive ? act("load/stop") : act("load/start", { acks: document.getElementById("acks").value });
@@ -42,7 +41,7 @@ export function loadCard(load, act, isFolded) {
     load.error && notice("bad", load.error),
     h(
       "dl.stats",
-      stat("Acknowledged", format.number(load.acknowledged)),
+      stat("Acknowledged", format.number(load.acknowledged), null, `with acks=${load.acks}`),
       stat("Read back", format.number(load.read_back)),
       load.error && !load.lost
         ? stat("Lost", "unknown", "warn")

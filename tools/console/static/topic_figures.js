@@ -47,9 +47,8 @@ function largestLag(list) {
   const [first] = list.groups;
   if (!first) return isWhole ? ["–", "not read by any group"] : ["unknown", "some groups could not be read"];
   const others = list.total > 1 && `, the largest of ${format.count(list.total, "group")}`;
-  const isBounded = isWhole && list.groups.every((each) => each.lag_max != null);
   const least = Math.max(...list.groups.map((each) => each.lag ?? 0));
-  const lag = format.lag(least, isBounded ? first.lag_max : null, list.partial > 0 || !isWhole);
+  const lag = format.lag(least, isWhole ? list.lag_max : null, list.partial > 0 || !isWhole);
   return [lag, [link("groups", first.group_id), others]];
 }
 

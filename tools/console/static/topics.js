@@ -10,6 +10,7 @@ import { latestTab } from "./latest.js";
 import { recordsTab } from "./records.js";
 import { subjectsList } from "./schemas.js";
 import { settingsCard, settingsSaver, valueFields } from "./settings.js";
+import { noteOpened, withShownId } from "./shown_topics.js";
 import { lastWrite, recordCount, retention, topicState, topicSummary } from "./topic_figures.js";
 import {
   card,
@@ -209,6 +210,7 @@ export function topicPage(page, name, tab = "records") {
       { href: `#/topics/${encodeURIComponent(name)}/${each}`, "aria-current": each === tab && "page" },
       each.replace("-", " "),
     );
+  noteOpened(name);
   const summary = topicSummary(page.signal, name);
   const frame = () => [
     heading([h("a", { href: "#/topics" }, "Topics"), h("span.muted", " / "), name], topicChanges(name)),
@@ -219,13 +221,6 @@ export function topicPage(page, name, tab = "records") {
   show();
   (Object.hasOwn(TABS, tab) ? TABS[tab] : recordsTab)({ ...page, show }, name);
 }
-
-/** Return a click handler that passes the topic's present id to `open`. A change with that id reaches no later topic. */
-const withTopicId = (name, open) => () =>
-  get("topic/identity", { name }).then(
-    ({ topic_id: topicId }) => open(topicId),
-    (error) => toast(error.message),
-  );
 
 function topicChanges(name) {
   const grow = (topic_id) => {
@@ -264,9 +259,9 @@ function topicChanges(name) {
     "div.changes",
     menu(
       "Actions",
-      changeButton("Add partitions", withTopicId(name, grow)),
-      changeButton("Empty topic", withTopicId(name, clear), "danger"),
-      changeButton("Delete topic", withTopicId(name, remove), "danger"),
+      changeButton("Add partitions", withShownId(name, grow)),
+      changeButton("Empty topic", withShownId(name, clear), "danger"),
+      changeButton("Delete topic", withShownId(name, remove), "danger"),
     ),
   );
 }
@@ -288,7 +283,7 @@ function partitionsTab({ show, guard, signal }, name) {
             replicaLegend(),
             changeButton(
               "Move a partition",
-              withTopicId(name, (id) => movePartition(name, id)),
+              withShownId(name, (id) => movePartition(name, id)),
             ),
           ],
           view?.total

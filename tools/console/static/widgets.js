@@ -212,7 +212,8 @@ export function dialog(title, action, fields, submit) {
   const button = h("button.primary", action);
   const onsubmit = async (event) => {
     event.preventDefault();
-    button.disabled = true;
+    // A request that is under way cannot be taken back.
+    button.disabled = cancel.disabled = true;
     try {
       const content = await submit(valuesOf(event.target));
       if (content) outcome.replaceChildren(content);
@@ -220,7 +221,7 @@ export function dialog(title, action, fields, submit) {
     } catch (error) {
       outcome.replaceChildren(notice("bad", error.message));
     }
-    button.disabled = false;
+    button.disabled = cancel.disabled = false;
   };
   const cancel = h("button", { type: "button", onclick: () => element.close() }, "Cancel");
   const cluster = clusterName() && h("span.pill.accent", `Cluster ${clusterName()}`);
@@ -232,7 +233,8 @@ export function dialog(title, action, fields, submit) {
     outcome,
     h("div.tools", cancel, button),
   );
-  const element = h("dialog", { "aria-label": title, onclose: () => element.remove() }, form);
+  const oncancel = (event) => void (cancel.disabled && event.preventDefault());
+  const element = h("dialog", { "aria-label": title, oncancel, onclose: () => element.remove() }, form);
   document.body.append(element);
   element.showModal();
 }

@@ -48,3 +48,10 @@ def test_a_form_that_makes_no_sense_is_refused(changes):
     form = {"user": "alice", "resource_type": "TOPIC", "name": "orders", "operation": "PRODUCER"}
     with pytest.raises(BadRequest):
         asyncio.run(acls.expand(None, Arguments(form | changes)))
+
+
+def test_a_list_of_users_is_not_taken_for_one_user():
+    form = {"resource_type": "TOPIC", "operation": "READ", "name": "orders"}
+    with pytest.raises(BadRequest, match="one user at a time"):
+        asyncio.run(acls.expand(None, Arguments(form | {"user": "bob, carol"})))
+    assert asyncio.run(acls.expand(None, Arguments(form | {"user": "CN=bob,O=shop"})))["entries"]

@@ -14,6 +14,7 @@ from tools.target import Target
 def test_only_a_current_sample_of_an_outage_ends_a_slow_read():
     async def sample():
         health = SimpleNamespace(has_no_controller=True, problems=lambda: ["no active controller"])
+        health.cluster = SimpleNamespace(cluster_id="id")
         session.monitor.snapshot = SimpleNamespace(health=health, high_watermarks={})
 
     async def scenario():

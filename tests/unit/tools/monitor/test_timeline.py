@@ -144,6 +144,16 @@ def test_an_outage_has_events_and_a_decision_that_waited_for_the_quorum_is_dated
     assert [each.time_ms for each in timeline.incidents] == [400_000]
 
 
+def test_a_kill_that_has_ended_the_quorum_keeps_its_time_and_its_cause():
+    timeline = Timeline()
+    timeline.add_decisions([decision(1, "orders", "orders was created")])
+    timeline.add_fault(99_000, 1, "you killed node 1")
+    for time_ms in range(100_000, 400_001, 1000):
+        timeline.note_quorum(time_ms, is_lost=time_ms < 400_000)
+    timeline.add_decisions(departure(401_000, "is fenced", 3))
+    assert [(each.time_ms, each.cause) for each in timeline.incidents] == [(99_000, "you killed node 1")]
+
+
 def test_an_election_is_no_outage():
     timeline = Timeline()
     for time_ms, is_lost in ((1000, True), (2000, True), (3000, False)):
