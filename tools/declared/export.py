@@ -19,7 +19,7 @@ from client.schemas.format import InvalidSchema, compared_versions
 from client.schemas.registry import SchemaRegistry, SchemaRegistryError, SchemaVersion, context_of
 from cluster.config.inherited_keys import ALWAYS_SET, DURABILITY, KEPT_EQUAL
 from cluster.config.keys import TOPIC_KEYS
-from cluster.config.losses import is_same
+from cluster.config.losses import is_less_safe, is_same
 from cluster.config.values import ConfigError
 from cluster.security.acls import Acl
 from cluster.security.scram import ScramMechanism
@@ -99,13 +99,14 @@ async def _topics(reader: StateReader, export: Export) -> dict[str, Any]:
 
 
 def _inherited(configs: Configs) -> dict[str, str]:
-    """Return the values that a copy must not leave to its own brokers."""
-    changed = (
-        key
-        for key in (*KEPT_EQUAL, *DURABILITY)
-        if key in configs.values and not is_same(key, configs.values[key], TOPIC_KEYS[key].default or "")
-    )
-    return {key: configs.values[key] for key in (*ALWAYS_SET, *changed) if key in configs.values}
+    """Return the values that a copy must not leave to its own brokers. As in a backup, none makes it less durable."""
+
+    def is_kept(key: str, value: str) -> bool:
+        if key in KEPT_EQUAL:
+            return not is_same(key, value, TOPIC_KEYS[key].default or "")
+        return key in ALWAYS_SET or (key in DURABILITY and is_less_safe(key, TOPIC_KEYS[key].default or "", value))
+
+    return {key: value for key, value in configs.values.items() if is_kept(key, value)}
 
 
 def _declarable(noun: str, names: Collection[str], check: Callable[[str], None], export: Export) -> list[str]:
