@@ -96,7 +96,7 @@ def test_configs_of_a_topic_are_set_described_and_unset(tools: Tools) -> None:
     assert "retention.ms" not in described
     everything = tools.on_topic(CONFIGS, "--describe", "--all")
     assert "  cleanup.policy=delete sensitive=false" in everything
-    assert "  retention.ms=604800000 sensitive=false" in everything
+    assert "  retention.ms=-1 sensitive=false" in everything
 
 
 def test_configs_of_a_broker_are_set_described_and_unset(tools: Tools) -> None:

@@ -31,6 +31,7 @@ from tests.interop.core_scenarios import SET, TOPIC
 from tests.interop.programs import missing_folder
 from tests.interop.same_requests import Recorder, differences
 from tests.interop.tier_settings import KAFKA_SETTINGS, SETTINGS, STORE_JARS
+from tests.kafka_suite.node_launcher import KAFKAS_DEFAULTS
 
 pytestmark = pytest.mark.release
 
@@ -185,7 +186,8 @@ def test_every_difference_from_apache_kafka_has_a_reason(tmp_path):
         pytest.skip(missing)
     for name in ("ours", "kafka", "store"):
         (tmp_path / name).mkdir()
-    our_settings = SETTINGS | {"blumfeld.remote.storage.url": (tmp_path / "store").as_uri()}
+    our_settings = SETTINGS | {"log.retention.hours": KAFKAS_DEFAULTS["broker"]["log.retention.hours"]}
+    our_settings |= {"blumfeld.remote.storage.url": (tmp_path / "store").as_uri()}
     with (
         running_kafka(tmp_path / "kafka", KAFKA_SETTINGS | {"rsm.config.dir": str(tmp_path / "kafka")}) as kafka,
         running_cluster(tmp_path / "ours", nodes=1, settings=our_settings) as cluster,

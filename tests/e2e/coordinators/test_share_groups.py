@@ -100,7 +100,13 @@ def test_the_worker_pool_of_the_manual_runs(cluster, tmp_path):
 
 
 def test_redrive_sends_the_original_of_a_dead_letter_without_a_copy_and_names_one_that_is_gone(cluster):
-    make_queue(cluster, "again", 1, "errors.deadletterqueue.topic.name=dlq.again")
+    make_queue(
+        cluster,
+        "again",
+        1,
+        "errors.deadletterqueue.topic.name=dlq.again",
+        "errors.deadletterqueue.copy.record.enable=false",
+    )
     cluster.create_topic("dlq.again", **{"errors.deadletterqueue.group.enable": "true"})
     with Producer(bootstrap_servers=cluster.bootstrap) as producer:
         # The producer's clock is ahead.

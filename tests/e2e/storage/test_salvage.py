@@ -95,7 +95,7 @@ def test_records_resume_and_fail_for_damage_or_other_records_and_warn_of_retenti
     damaged, _ = write_stray(tmp_path / "damaged")
     sorted(damaged.glob("*.log"))[1].write_bytes(b"")
     with running_cluster(tmp_path / "lab") as cluster:
-        cluster.create_topic("orders")
+        cluster.create_topic("orders", retention_ms="604800000")
         short = salvage("short").stdout
         assert "retention.ms=604800000 will delete restored records" in short
         assert "can be removed" not in short

@@ -390,5 +390,5 @@ async def test_a_differing_file_and_the_true_clock_are_reported(lab):
     await asyncio.sleep(3)
     (text,) = await notices(lab)
     assert f"'3600000' in the file of broker {follower}" in text
-    assert f"'604800000' in the files of brokers {min(leader, other)}, {max(leader, other)}" in text
+    assert f"'-1' in the files of brokers {min(leader, other)}, {max(leader, other)}" in text
     assert (await lab.log_dir()).wall_ms > lab.clock.wall_ms() + DAY_MS // 2
