@@ -5,9 +5,10 @@ configure a group must not allow writing to any topic, so the topic has to opt i
 """
 
 import logging
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from broker.log.config import LogConfig
 from broker.metadata.commands import Controller, submit_and_wait
 from broker.metadata.live_properties import LiveProperties
 from broker.metadata.topic_defaults import TopicDefaults
@@ -22,12 +23,20 @@ from cluster.config.share_defaults import (
     DEAD_LETTER_OPT_IN,
     DEAD_LETTER_PREFIX,
     DEAD_LETTER_TOPIC,
+    KAFKA_DEFAULTS_ENABLE,
 )
 from cluster.diagnostics.rate_limited_log import RateLimitedLog
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, format_uuid
-from cluster.metadata.commands import CreateTopics
-from cluster.metadata.image import TopicImage
+from cluster.metadata.commands import (
+    ConfigChange,
+    ConfigChanges,
+    ConfigOperation,
+    CreateTopics,
+    IncrementalAlterConfigs,
+)
+from cluster.metadata.image import MetadataImage, TopicImage
+from cluster.metadata.records import ResourceType
 from cluster.metadata.results import CommandFailed
 from cluster.records.batch import parse_header
 from cluster.records.record import NewRecord, Record, build_batch, decode_records
@@ -68,12 +77,20 @@ class _Failure(NamedTuple):
 
 class DeadLetterWriter:
     def __init__(
-        self, *, peers: Peers, controller: Controller, read_log: LogAccess, properties: LiveProperties, clock: Clock
+        self,
+        *,
+        peers: Peers,
+        controller: Controller,
+        read_log: LogAccess,
+        properties: LiveProperties,
+        log_config: Callable[[MetadataImage, str], LogConfig],
+        clock: Clock,
     ) -> None:
         self._peers = peers
         self._controller = controller
         self._read_log = read_log
         self._properties = properties
+        self._log_config = log_config
         self._clock = clock
         self._warnings = RateLimitedLog(log, clock)
         self._failures: dict[tuple[str, TopicIdPartition], _Failure] = {}
@@ -134,7 +151,27 @@ class DeadLetterWriter:
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "the topic is being created")
         if not TOPIC_KEYS[DEAD_LETTER_OPT_IN].parse(image.topic_config(name).get(DEAD_LETTER_OPT_IN, "false")):
             raise KafkaError(ErrorCode.INVALID_CONFIG, f"the topic needs {DEAD_LETTER_OPT_IN}=true")
+        await self._lift_inherited_retention(image, name)
         return topic
+
+    async def _lift_inherited_retention(self, image: MetadataImage, name: str) -> None:
+        """Keep the brokers' retention from a topic that a client has created. Raises KafkaError."""
+        config, own = self._log_config(image, name), image.topic_config(name)
+        changes = tuple(
+            ConfigChange(key=key, operation=ConfigOperation.SET, value="-1")
+            for key, limit in (("retention.ms", config.retention_ms), ("retention.bytes", config.retention_bytes))
+            if limit >= 0 and key not in own
+        )
+        if not changes or self._properties.get(KAFKA_DEFAULTS_ENABLE):
+            return
+        resource = ConfigChanges(resource_type=ResourceType.TOPIC, resource_name=name, changes=changes)
+        result = await submit_and_wait(self._controller, IncrementalAlterConfigs(resources=(resource,)), _TIMEOUT_MS)
+        if isinstance(result, CommandFailed):
+            raise KafkaError(result.error_code, result.message)
+        (altered,) = result.resources
+        if altered.error_code:
+            raise KafkaError(altered.error_code, altered.error_message)
+        log.info("dead-letter topic %s no longer inherits the brokers' retention", name)
 
     async def _create_topic(self, name: str) -> None:
         if not self._properties.get(DEAD_LETTER_AUTO_CREATE):

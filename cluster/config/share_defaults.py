@@ -12,6 +12,7 @@ from cluster.config.properties import BrokerProperties
 from cluster.config.resource_keys import GROUP_KEYS
 from cluster.metadata.topic_names import NAME_CHARS_MAX
 
+KAFKA_DEFAULTS_ENABLE: Final = "blumfeld.share.kafka.defaults.enable"
 DEAD_LETTER_TOPIC: Final = "errors.deadletterqueue.topic.name"
 DEAD_LETTER_PREFIX: Final = "errors.deadletterqueue.topic.name.prefix"
 DEAD_LETTER_COPY: Final = "errors.deadletterqueue.copy.record.enable"
@@ -36,7 +37,7 @@ _KAFKA_DEFAULTS: Final = {
 
 def group_default(properties: BrokerProperties, group_id: str, name: str) -> str | None:
     """Return the value of a key without a broker key, for a group that does not set it."""
-    if name in _KAFKA_DEFAULTS and properties.boolean("blumfeld.share.kafka.defaults.enable"):
+    if name in _KAFKA_DEFAULTS and properties.boolean(KAFKA_DEFAULTS_ENABLE):
         return _KAFKA_DEFAULTS[name]
     if name == DEAD_LETTER_TOPIC:
         # Two groups may get the same topic, which is harmless because each dead letter names its group.

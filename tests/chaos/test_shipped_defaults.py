@@ -6,8 +6,9 @@ the checks for expiry are those of the test.
 
 import os
 import re
+import shutil
 import time
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 import pytest
@@ -88,6 +89,25 @@ def unmount(disk):
     wait_for(is_unmounted, "the end of the mount")
 
 
+@contextmanager
+def running(name, directory):
+    """Run a set-up with all its nodes on one disk."""
+    if os.geteuid():
+        raise NotAllowed("only root can mount a disk")
+    (nodes, settings), disk = SET_UPS[name], Disk(directory / "disk.img", directory / "disk", 1024)
+    with ExitStack() as stack:
+        disk.make()
+        stack.callback(disk.remove)
+        stack.callback(unmount, disk)
+        cluster = lay_out(disk.folder / "lab", nodes, settings())
+        stack.callback(blumfeld, "down", "--dir", str(cluster.local.directory))
+        # The set-up's own files were written long before a power cut.
+        unmount(disk)
+        disk.mount()
+        cluster.start(*range(1, nodes + 1))
+        yield cluster, disk
+
+
 def take(consumer, count, rejected=None):
     """Return the values of the next `count` records, after committing them."""
     records, deadline = [], time.monotonic() + 60
@@ -146,21 +166,9 @@ def check(servers):
     "name", [each if each in ("up", "image") else pytest.param(each, marks=pytest.mark.release) for each in SET_UPS]
 )
 def test_records_jobs_and_offsets_outlast_a_power_cut_and_400_days(name, tmp_path, monkeypatch):
-    if os.geteuid():
-        raise NotAllowed("only root can mount a disk")
-    nodes, settings = SET_UPS[name]
-    ids, disk = range(1, nodes + 1), Disk(tmp_path / "disk.img", tmp_path / "disk", 1024)
-    with ExitStack() as stack:
-        disk.make()
-        stack.callback(disk.remove)
-        stack.callback(unmount, disk)
-        cluster = lay_out(disk.folder / "lab", nodes, settings())
-        stack.callback(blumfeld, "down", "--dir", str(cluster.local.directory))
-        # The set-up's own files were written long before the power cut.
-        unmount(disk)
-        disk.mount()
-        cluster.start(*ids)
-        cluster.create_topic("control", replicas=nodes, retention_ms=str(7 * DAY_MS))
+    with running(name, tmp_path) as (cluster, disk):
+        ids = [node.node_id for node in cluster.local.nodes]
+        cluster.create_topic("control", replicas=len(ids), retention_ms=str(7 * DAY_MS))
         servers = {"bootstrap.servers": cluster.bootstrap}
         use(servers)
 
@@ -178,3 +186,22 @@ def test_records_jobs_and_offsets_outlast_a_power_cut_and_400_days(name, tmp_pat
         cluster.start(*ids)
         check(servers)
         check_logs(cluster.local.directory)
+
+
+def test_at_80_percent_of_a_disk_the_status_names_the_topics_without_a_limit_and_the_command(tmp_path):
+    with running("serve", tmp_path) as (cluster, disk), (disk.folder / "other").open("wb") as other:
+
+        def status_at(percent):
+            _, used, free = shutil.disk_usage(disk.folder)
+            os.posix_fallocate(other.fileno(), os.fstat(other.fileno()).st_size, (used + free) * percent // 100 - used)
+            return blumfeld("cluster", "status", "-b", cluster.bootstrap, check=False)
+
+        cluster.create_topic("limited", replicas=1, retention_ms=str(DAY_MS))
+        with Producer(bootstrap_servers=cluster.bootstrap) as producer:
+            for topic, size in {"limited": 900_000, "large": 500_000, "small": 100_000}.items():
+                producer.send(topic, os.urandom(size)).result()
+        assert status_at(78).returncode == 0
+        status = status_at(82)
+        assert status.returncode
+        assert "without a retention limit are large (0.5 MiB), small (0.1 MiB) ->" in status.stdout
+        assert "blumfeld topic alter large --set retention.ms=7d" in status.stdout

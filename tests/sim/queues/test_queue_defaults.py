@@ -162,3 +162,17 @@ def test_jobs_that_a_client_deletes_are_no_problem():
         assert (await start_offset(lab, "g"), (await check_health(lab.admin, 5000)).problems()) == (5, [])
 
     StoryCluster(PROPERTIES).run(story)
+
+
+@pytest.mark.parametrize(("own", "expected"), [(None, "-1"), ({}, "-1"), ({"retention.ms": "5000000"}, "5000000")])
+def test_a_dead_letter_topic_has_no_retention_but_its_own_whoever_creates_it(own, expected):
+    async def story(lab):
+        await fill(lab)
+        if own is not None:
+            configs = {"errors.deadletterqueue.group.enable": "true", **own}
+            await lab.admin.create_topic(NewTopic(name="dlq.g", configs=configs))
+        await fail_every_attempt(lab, "g")
+        limits = [lab.image.topic_config("dlq.g")[key] for key in ("retention.ms", "retention.bytes")]
+        assert (await start_offset(lab, "g"), limits) == (1, [expected, "-1"])
+
+    StoryCluster(PROPERTIES | {"log.retention.hours": "168", "log.retention.bytes": "1000000"}).run(story)

@@ -4,6 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from broker.log.config import LogConfig
 from broker.metadata.live_properties import LiveProperties
 from broker.share.dead_letters import DeadLetterWriter
 from broker.share.settings import DeliveryDefaults, DeliverySettings
@@ -50,6 +51,7 @@ def write(outcome, refused=None):
             controller=SimpleNamespace(image=cluster_image({TOPIC: [partition_image()]}, topic_configs=opted_in)),
             read_log=None,
             properties=LiveProperties(BrokerProperties.of({}), dict),
+            log_config=lambda image, topic: LogConfig(retention_ms=-1),
             clock=LoopClock(),
         )
         source = SimpleNamespace(
