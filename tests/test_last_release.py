@@ -81,7 +81,14 @@ CHANGED = {
     ],
     "the routes that the console's pages call": [
         "test_console.py::test_the_offsets_of_a_group_move_only_while_it_has_no_members",
+        "test_console.py::test_a_record_of_a_topic_that_was_created_again_is_not_sent_again",
         "test_replay.py::test_the_console_sends_only_what_its_preview_has_shown",
+    ],
+    "exit with 1 if a transaction stays open for longer than": [
+        "test_replay.py::test_a_compacted_topic_is_a_table_behind_transactions_and_can_be_emptied"
+    ],
+    "need [the permissions of a replay]": [
+        "test_secure_up.py::test_redrive_sends_each_letter_once_while_its_user_gains_the_rights_of_a_replay"
     ],
     "The wording of messages may change": [
         "test_replay.py::test_a_filtered_run_hides_no_other_dead_letter_and_a_second_run_repeats_none",

@@ -117,7 +117,7 @@ def test_a_record_of_a_topic_that_was_created_again_is_not_sent_again(lab):
     console.post("topic/delete", name="again")
     cluster.create_topic("again")
     fill(cluster, "again", [b"new"])
-    assert "created again" in console.post("record/resend", 400, **place)["error"]
+    assert "created again" in console.post("record/resend", 409, **place)["error"]
 
 
 def test_a_filter_says_that_it_could_not_decode_a_record(lab):
