@@ -68,7 +68,7 @@ def describe_question(run: Replay) -> str:
 async def replay(registry: RegistryTarget, choice: Choice, command: str | None, *, sends: bool) -> None:
     decoding = RecordDecoding(registry)
     if sends:
-        choice = replace(choice, transaction_wait_ms=registry.target.timeout_ms)
+        choice = replace(choice, wait_ms=registry.target.timeout_ms)
     pipe = None if command is None else ValuePipe(command, registry, decoding)
     try:
         async with open_replay(registry.target.config({**PRODUCER_KEYS, **CONSUMER_KEYS}), decoding, choice) as run:

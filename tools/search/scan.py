@@ -2,7 +2,7 @@
 
 import time
 from collections import Counter
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Collection, Sequence
 from itertools import groupby
 from operator import itemgetter
 from typing import Final
@@ -11,6 +11,8 @@ from client.admin.offsets import OffsetAdmin
 from client.consumer.consumer import Consumer
 from client.consumer.record_reader import ConsumerRecord
 from client.errors import ClientError, timed_out
+from client.network.client import Cluster
+from client.network.current_leaders import Unconfirmed, confirm_leaders
 from client.offsets import LATEST
 from client.wording import count
 from cluster.errors import ErrorCode, KafkaError
@@ -22,6 +24,7 @@ from tools.search.time_range import TimeRange, with_time_range
 
 _POLL_MS: Final = 100
 _RECORDS_MAX: Final = 2000
+_CONFIRMATION_PAUSE_MS: Final = 200
 #: The years 2004 to 2096.
 _LIKE_TIMES_MS: Final = range(11 * 10**11, 4 * 10**12)
 
@@ -152,6 +155,19 @@ async def bounds(
     starts = await offsets_within(consumer, start, log_ends)
     ends, times = with_time_range(start, until, await offsets_within(consumer, until, log_ends), log_ends)
     return {partition: max(offset, beginnings[partition]) for partition, offset in starts.items()}, ends, times
+
+
+async def wait_for_confirmed_leaders(
+    cluster: Cluster, partitions: Collection[TopicPartition], wait_ms: int
+) -> Unconfirmed:
+    """Return the partitions whose leaders stay unconfirmed. A dead broker soon leaves the ISR. Raises KafkaError."""
+    topics, until_ms = {each.topic for each in partitions}, cluster.clock.now_ms() + wait_ms
+    while True:
+        found = await confirm_leaders(cluster, topics)
+        unconfirmed = {key: found[key] for key in partitions if key in found}
+        if not unconfirmed or cluster.clock.now_ms() >= until_ms:
+            return unconfirmed
+        await cluster.clock.sleep_ms(_CONFIRMATION_PAUSE_MS)
 
 
 async def held_back(admin: OffsetAdmin, consumer: Consumer, ends: Offsets) -> dict[TopicPartition, int]:

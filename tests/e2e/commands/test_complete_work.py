@@ -107,3 +107,14 @@ def test_a_move_to_a_time_passes_the_markers_of_transactions_and_counts_records(
     command("group", "seek", "reader", "-t", "events", "--to", "end")
     assert "repeats 30 records" in command("group", "seek", "reader", "--to", f"@{start_ms + 30_000}").stderr
     assert command("consume", "events", "-g", "reader", "-e").stdout.split() == list(map(str, range(30, 60)))
+
+
+def test_an_export_waits_until_a_silent_replica_has_left_the_isr():
+    with local_cluster(3) as three:
+        at = ("-b", three.bootstrap_servers)
+        blumfeld("topic", "create", "orders", "-p", "3", "-r", "3", *at)
+        three.send("orders", "hello")
+        three.pause(2)
+        done = blumfeld("consume", "orders", "--from", "beginning", "-e", "--timeout", "60s", *at)
+        three.resume(2)
+    assert (done.stdout, done.stderr) == ("hello\n", "")
