@@ -8,7 +8,7 @@ OLD_BUILD := $(ROOT)/$(MEASURED)-$(if $(OLD),$(shell git rev-parse --short --ver
 RUN := cd $(ROOT) && .venv/bin/python
 MEASURE := cd $(ROOT) && PYTHONPATH=. BENCH_COMMAND=$(ROOT)/$(MEASURED)/bin/blumfeld .venv/bin/python
 # Several of these measure code that they import, so all run the tuned build in .venv.
-SCRIPTS := apply brokers clients commands faults rest-proxy scale search suites transports worker
+SCRIPTS := apply brokers clients commands faults flushing rest-proxy scale search suites transports worker
 
 MAKEFLAGS += --no-print-directory
 unexport PYTHONDONTWRITEBYTECODE
@@ -54,6 +54,8 @@ clients:
 commands:
 ## the pause of writes after each failure, compared with Apache Kafka; OPTIONS=--help
 faults:
+## writes with and without flushing, compared with Apache Kafka; OPTIONS=--help
+flushing:
 ## writes through the REST proxy; OPTIONS=seconds
 rest-proxy:
 ## the capacity of a node, a cluster and a controller; OPTIONS=--help

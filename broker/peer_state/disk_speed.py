@@ -32,7 +32,7 @@ class DiskSpeed:
 
     def __init__(self) -> None:
         self._recent: deque[float] = deque([0.0] * SLOW_TICKS, SLOW_TICKS)
-        self._recovery_ticks = 0
+        self._ticks_since_slow = 0
         self._waited_ms = 0
         #: What a sync takes now at least. None before the first.
         self.sync_ms: float | None = None
@@ -49,9 +49,9 @@ class DiskSpeed:
             self.sync_ms = max(self.sync_ms or 0, self._waited_ms)
         self._recent.append(self.sync_ms or 0)
         if (sustained_ms := min(self._recent)) >= SLOW_MS:
-            self.slow_ms, self._recovery_ticks = sustained_ms, RECOVERY_TICKS
-        elif self._recovery_ticks:
-            self._recovery_ticks -= 1
+            self.slow_ms, self._ticks_since_slow = sustained_ms, 0
+        elif self._ticks_since_slow < RECOVERY_TICKS:
+            self._ticks_since_slow += 1
         else:
             self.slow_ms, self.faster_brokers = 0.0, frozenset()
 

@@ -4,12 +4,17 @@ By default an acknowledged record is on the disks of all in-sync replicas, and s
 flushing it is in their memory, as in Kafka, and survives if one of them keeps power.
 """
 
+import asyncio
+import os
+import random
 from pathlib import Path
 
 import pytest
 
 from tests.chaos.experiment import TOPIC, experiment
 from tests.chaos.lab import NODES, Lab
+from tests.chaos.site import DEFAULTS, Site
+from tests.guarantees import rows
 from tests.guarantees.rows import UNFLUSHED
 
 pytestmark = pytest.mark.release
@@ -51,3 +56,22 @@ def test_records_acknowledged_from_memory_do_not_survive_a_power_cut_of_all_node
         lab.restore_power(*NODES)
         lab.wait_in_service(*NODES)
     assert trial.count("lost-write", "unseen") > 0
+
+
+def test_repeated_power_cuts_of_all_nodes_lose_no_record_commit_or_transaction(tmp_path: Path) -> None:
+    """A lost commit or transaction leaves an order with two bills or none. BLUMFELD_POWER_CUTS sets how many."""
+    rng = random.Random(1)
+
+    async def story(site):
+        application = await rows.started(site)
+        for _ in range(int(os.environ.get("BLUMFELD_POWER_CUTS", "10"))):
+            await asyncio.sleep(rng.random())
+            await site.down(dict.fromkeys(NODES, "power"))
+            site.up(*rng.sample(NODES, len(NODES)))
+            await application.progress()
+            print(f"{len(application.acknowledged)} orders are acknowledged", flush=True)
+        await application.check()
+
+    with Lab(tmp_path, settings=DEFAULTS) as lab:
+        asyncio.run(story(Site(lab)))
+        lab.check_logs()

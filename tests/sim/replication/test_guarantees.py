@@ -165,7 +165,7 @@ def test_a_power_cut_after_a_move_loses_no_record_that_its_target_had_missed(abs
 def test_replicas_that_rejoin_the_isr_before_their_sync_cause_one_warning(sync_s, warnings, caplog):
     async def story(site):
         logging.disable(logging.NOTSET)
-        topic = NewTopic(name="t", assignments=[(1, 2)] * 3, configs={"min.insync.replicas": "1"})
+        topic = NewTopic(name="t", assignments=[(1, 2)] * 3, configs={"min.insync.replicas": "1", **UNFLUSHED})
         await site.admin.create_topic(topic)
         await asyncio.sleep(1)
         links = site.cut_off(2)
@@ -221,7 +221,7 @@ def test_a_power_cut_during_a_compaction_leaves_each_key_that_was_on_a_disk(monk
 
 def test_a_replica_flushes_until_its_catalog_no_longer_says_so():
     async def story(site):
-        await site.admin.create_topic(NewTopic(name="t", partitions=1, replication_factor=3))
+        await site.admin.create_topic(NewTopic(name="t", partitions=1, replication_factor=3, configs=UNFLUSHED))
         await asyncio.sleep(0.1)
         replicas = site.world.machines[1].running["broker"].server._replicas
         seen = {}
