@@ -6,6 +6,7 @@ from contextlib import closing, suppress
 from typing import Final
 
 from cluster.seams import Disk, Job
+from cluster.storage import OUT_OF_DESCRIPTORS
 
 #: The other threads for jobs remain for reads.
 _CONCURRENT_SYNCS: Final = 4
@@ -39,5 +40,11 @@ def sync_file_if_present(disk: Disk, path: str) -> None:
 
 
 def sync_directory_if_present(disk: Disk, directory: str) -> None:
-    with suppress(FileNotFoundError):
+    try:
         disk.fsync_dir(directory)
+    except FileNotFoundError:
+        pass
+    except OSError as error:
+        if error.errno in OUT_OF_DESCRIPTORS:
+            raise
+        raise SyncFailed(*error.args) from error

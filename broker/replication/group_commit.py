@@ -127,6 +127,7 @@ class GroupCommit:
         while True:
             await self._freeing_due.wait_at_most(self._clock, RETRY_MS)
             try:
+                self._journal.check_syncs()
                 while self._journal.needs_freeing:
                     await self._journal.free_next().wait()
             except OSError as error:

@@ -43,6 +43,8 @@ class Journal:
         self._obsolete = self._erased = 0
         #: The sync of each round beyond `_synced`, and the end of that round.
         self._syncs: deque[tuple[Job[float], int]] = deque()
+        #: The failed sync of a covered file. The caller that waits for a checkpoint may ignore its error.
+        self._failure: SyncFailed | None = None
         self.sync_count, self.sync_total_ms = 0, 0.0
         self._fastest_sync_ms: float | None = None
         #: For each covered file, the position of its last round.
@@ -103,7 +105,9 @@ class Journal:
         return job
 
     def check_syncs(self) -> None:
-        """Raise SyncFailed if the sync of any round has failed. A later sync may succeed without that round."""
+        """Raise SyncFailed if any sync of a round or a covered file has failed. A later one may falsely succeed."""
+        if self._failure is not None:
+            raise self._failure
         syncs = self._syncs
         while syncs and syncs[0][0].done():
             try:
@@ -167,7 +171,12 @@ class Journal:
         self._checkpoint_end = end
         work = [partial(sync_file_if_present, disk, path) for path in self._covered]
         work += [partial(sync_directory_if_present, disk, directory) for directory in self._directories]
-        yield from run_all(disk, work)
+        self.check_syncs()
+        try:
+            yield from run_all(disk, work)
+        except SyncFailed as error:
+            self._failure = error
+            raise
         self._start = end
         yield self.write(())
         self.check_syncs()

@@ -1,6 +1,5 @@
 """What the journal has synced survives a crash at any disk call, and a replay brings back nothing that was removed."""
 
-import errno
 import random
 from contextlib import suppress
 from pathlib import Path
@@ -318,12 +317,12 @@ def test_a_failed_sync_of_a_round_is_never_retried():
             attempt()
 
 
-def test_a_failed_sync_of_a_covered_file_frees_no_round():
+def test_a_failed_sync_of_a_covered_file_is_never_retried_and_frees_no_round():
     machine, log = journaled_machine()
     machine.medium.health.sync_fails = True
-    with pytest.raises(SyncFailed) as error:
-        machine.directory.files.journal.release(log.segment_paths()).finish()
-    assert error.value.errno == errno.EIO
+    for _ in range(2):
+        with pytest.raises(SyncFailed):
+            log.truncate_to(2)
     free(machine.directory.files.journal)
     assert len(read_values(restart_without_unsynced_data(machine))) == 3
 
