@@ -172,6 +172,8 @@ async def test_a_follower_passes_on_a_deletion_whose_leader_is_gone(lab):
     await lab.create(**LOCAL, min_insync_replicas=3)
     await lab.write(range(30))
     leader, informed, absent = lab.state().replicas
+    # Below min.insync.replicas, the next leader can serve only up to the high watermark that it has learned by now.
+    await lab.until(lambda: lab.replica(absent).log.high_watermark == 30)
     await lab.stop(absent)
     await lab.delete_before(13)
     await asyncio.sleep(1)
