@@ -18,6 +18,7 @@ class Acknowledgement(NamedTuple):
     last_offset: int
     type: AcknowledgeType
     reason: str = ""
+    is_own_failure: bool = False
 
 
 def parse_acknowledgements(batches: Iterable[AcknowledgementBatch], *, allows_renewal: bool) -> list[Acknowledgement]:
@@ -37,9 +38,8 @@ def parse_acknowledgements(batches: Iterable[AcknowledgementBatch], *, allows_re
         if min(types) < 0 or max(types) > highest_type:
             raise KafkaError(ErrorCode.INVALID_REQUEST, f"An acknowledge type is not between 0 and {highest_type:d}.")
         if len(types) == 1:
-            acknowledgements.append(
-                Acknowledgement(first, last, AcknowledgeType(types[0]), batch.reason[:REASON_CHARS_MAX])
-            )
+            kind, reason = AcknowledgeType(types[0]), batch.reason[:REASON_CHARS_MAX]
+            acknowledgements.append(Acknowledgement(first, last, kind, reason, batch.is_own_failure))
         else:
             for number, run in groupby(types):
                 count = len(list(run))

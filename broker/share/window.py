@@ -10,7 +10,8 @@ them consists of ranges whose offsets have the same state:
 Every change except acquiring and renewing must be stored by the share coordinator, and increments `version`. A released
 record is not delivered again before its delivery count is stored, so a failover cannot lower that count.
 
-Differs from Kafka: with a retry delay, a released record is AVAILABLE, but is not delivered until the delay ends.
+Differs from Kafka: with a retry delay, a released record is AVAILABLE, but is not delivered until the delay ends. The
+limit of the window counts unfinished records, and not offsets, so such a record does not stop its partition.
 Source: KIP-932, KIP-1191, KIP-1222.
 """
 
@@ -32,6 +33,8 @@ _ACQUIRED: Final = DeliveryState.ACQUIRED
 _ARCHIVING: Final = DeliveryState.ARCHIVING
 _COMPLETE: Final = (DeliveryState.ACKNOWLEDGED, DeliveryState.ARCHIVED)
 _LAST: Final = attrgetter("last")
+#: With so many ranges, finished records count for the limit too. The state must fit in one stored record.
+_RANGES_MAX: Final = 8000
 
 
 class GivenUp(NamedTuple):
@@ -66,6 +69,8 @@ class _Range:
     first_delivery_size: int = 0
     #: The monotonic time at which the retry delay ends, or None if the records have none or it has ended.
     retry_at_ms: int | None = None
+    #: Whether the last delivery has failed for this record alone. It is not stored.
+    had_own_failure: bool = False
     #: Why the records were given up. Neither is stored.
     is_rejected: bool = False
     reason: str = ""
@@ -111,6 +116,8 @@ class DeliveryWindow:
         self.version = self.stored_version = 0
         #: No lock expires and no retry delay ends before this monotonic time. None if there is neither.
         self.next_deadline_ms: int | None = None
+        #: The number of acknowledged and archived offsets in the window.
+        self.complete_count = 0
         #: Sorted, and without gaps from the start offset to the end offset.
         self._ranges: list[_Range] = []
         for batch in batches:
@@ -120,6 +127,8 @@ class DeliveryWindow:
             )
             offsets = _Range(batch.first_offset, batch.last_offset, state, batch.delivery_count)
             self._ranges.append(offsets)
+            if state in _COMPLETE:
+                self.complete_count += offsets.size
             if state is _AVAILABLE and batch.retry_timestamp:
                 # The clock of the former leader may be far ahead.
                 delay_ms = min(batch.retry_timestamp - wall_ms, settings.delay_after_ms(batch.delivery_count))
@@ -131,9 +140,13 @@ class DeliveryWindow:
 
     def next_fetch(self, records_max: int) -> range:
         """Return the offsets to read next, which start with the first one that can be acquired. It may be empty."""
-        offset = next((each.first for each in self._ranges if self._is_acquirable(each)), self.end_offset)
-        limit = max(self.end_offset, self.start_offset + self.settings.record_locks_max)
-        return range(offset, min(offset + records_max, limit))
+        undelayed = (each for each in self._ranges if each.state is _AVAILABLE and each.retry_at_ms is None)
+        offset = next((each.first for each in undelayed if self._is_acquirable(each)), self.end_offset)
+        return range(offset, min(offset + records_max, self._end_offset_max(self.settings.record_locks_max)))
+
+    def _end_offset_max(self, unfinished_max: int) -> int:
+        finished_count = self.complete_count if len(self._ranges) < _RANGES_MAX else 0
+        return max(self.end_offset, self.start_offset + finished_count + unfinished_max)
 
     def _is_acquirable(self, offsets: _Range) -> bool:
         return offsets.state is _AVAILABLE and offsets.version <= self.stored_version and offsets.retry_at_ms is None
@@ -146,7 +159,7 @@ class DeliveryWindow:
         Records that have failed repeatedly go out in ever smaller groups, and alone on their last attempt, so that one
         bad record does not take its neighbours to the limit. `has_records` says that the fetch has acquired others.
         """
-        last = min(last, max(self.end_offset, self.start_offset + OFFSETS_IN_FLIGHT_MAX) - 1)
+        last = min(last, self._end_offset_max(OFFSETS_IN_FLIGHT_MAX) - 1)
         acquired: list[AcquiredRecords] = []
         may_continue = True
         for offsets in self._cover(first, last):
@@ -171,7 +184,7 @@ class DeliveryWindow:
         """Return how many of these offsets may be delivered together, or None if they need no isolation."""
         limit = self.settings.delivery_count_limit
         threshold = max(2, (limit + 1) // 2)
-        if offsets.delivery_count < threshold:
+        if offsets.delivery_count < threshold or offsets.had_own_failure:
             return None
         if offsets.delivery_count == limit - 1:
             return 1
@@ -184,15 +197,16 @@ class DeliveryWindow:
         offsets.delivery_count += 1
         offsets.first_delivery_size = offsets.first_delivery_size or offsets.size
         self._restart_lock(offsets, now_ms)
-        if acquired and (acquired[-1].last_offset + 1, acquired[-1].delivery_count) == (
-            offsets.first,
-            offsets.delivery_count,
-        ):
-            acquired[-1].last_offset = offsets.last
+        last = acquired[-1] if acquired and not (acquired[-1].had_own_failure or offsets.had_own_failure) else None
+        if last is not None and (last.last_offset + 1, last.delivery_count) == (offsets.first, offsets.delivery_count):
+            last.last_offset = offsets.last
         else:
             acquired.append(
                 AcquiredRecords(
-                    first_offset=offsets.first, last_offset=offsets.last, delivery_count=offsets.delivery_count
+                    first_offset=offsets.first,
+                    last_offset=offsets.last,
+                    delivery_count=offsets.delivery_count,
+                    had_own_failure=offsets.had_own_failure,
                 )
             )
 
@@ -214,6 +228,7 @@ class DeliveryWindow:
         for offsets in self._cover(first, last):
             if offsets.state is _AVAILABLE:
                 self._set_state(offsets, DeliveryState.ARCHIVED)
+        self._join_finished(first, last)
         self._advance_start()
 
     # Acknowledging and releasing.
@@ -228,7 +243,7 @@ class DeliveryWindow:
         """
         for acknowledgement in acknowledgements:
             self._check_held(member_id, acknowledgement)
-        for first, last, kind, reason in acknowledgements:
+        for first, last, kind, reason, is_own_failure in acknowledgements:
             for offsets in self._cover(first, last):
                 offsets.reason = reason or offsets.reason
                 match kind:
@@ -239,6 +254,7 @@ class DeliveryWindow:
                         offsets.delivery_count -= 1
                     case AcknowledgeType.RELEASE:
                         self._release(offsets, now_ms)
+                        offsets.had_own_failure = is_own_failure and first == last
                     case AcknowledgeType.REJECT:
                         offsets.is_rejected = True
                         self._give_up(offsets)
@@ -246,10 +262,11 @@ class DeliveryWindow:
                         self._set_state(offsets, DeliveryState.ARCHIVED)
                     case AcknowledgeType.RENEW:
                         self._restart_lock(offsets, now_ms)
+            self._join_finished(first, last)
         self._advance_start()
 
     def _check_held(self, member_id: str, acknowledgement: Acknowledgement) -> None:
-        first, last, kind, _ = acknowledgement
+        first, last, kind, *_ = acknowledgement
         if kind is AcknowledgeType.RENEW and not self.settings.may_renew:
             raise KafkaError(ErrorCode.INVALID_RECORD_STATE, "The group has share.renew.acknowledge.enable=false.")
         if last >= self.end_offset:
@@ -287,6 +304,7 @@ class DeliveryWindow:
         self._advance_start()
 
     def _release(self, offsets: _Range, now_ms: int) -> None:
+        offsets.had_own_failure = False
         if offsets.delivery_count >= self.settings.delivery_count_limit:
             self._give_up(offsets)
         else:
@@ -325,6 +343,7 @@ class DeliveryWindow:
     def on_dead_lettered(self, offset: int) -> None:
         for offsets in self._cover(offset, offset):
             self._set_state(offsets, DeliveryState.ARCHIVED)
+        self._join_finished(offset, offset)
         self._advance_start()
 
     # Storing.
@@ -335,11 +354,6 @@ class DeliveryWindow:
         `wall_offset_ms` is the wall time minus the monotonic time.
         """
         return [each.to_batch(wall_offset_ms) for each in self._ranges if each.version > self.stored_version]
-
-    @property
-    def complete_count(self) -> int:
-        """The number of acknowledged and archived offsets in the window."""
-        return sum(each.size for each in self._ranges if each.state in _COMPLETE)
 
     @property
     def is_idle(self) -> bool:
@@ -353,14 +367,28 @@ class DeliveryWindow:
     def _set_state(self, offsets: _Range, state: DeliveryState) -> None:
         if offsets.state in _COMPLETE and state is not offsets.state:
             report_violation(f"{offsets} change from {offsets.state.name} to {state.name}")
+        if state in _COMPLETE and offsets.state not in _COMPLETE:
+            self.complete_count += offsets.size
         self.version += 1
         offsets.state, offsets.version, offsets.retry_at_ms = state, self.version, None
+
+    def _join_finished(self, first: int, last: int) -> None:
+        """Join the finished ranges from `first` to `last` with their neighbours, as the share coordinator does."""
+        begin, end, joined = self._index_of(first - 1), self._index_of(last + 1) + 1, list[_Range]()
+        for each in self._ranges[begin:end]:
+            before = joined[-1] if joined and each.state in _COMPLETE else None
+            if before is not None and (before.state, before.delivery_count) == (each.state, each.delivery_count):
+                before.last, before.version = each.last, max(before.version, each.version)
+            else:
+                joined.append(each)
+        self._ranges[begin:end] = joined
 
     def _advance_start(self) -> None:
         done = 0
         while done < len(self._ranges) and self._ranges[done].state in _COMPLETE:
             done += 1
         if done:
+            self.complete_count -= self._ranges[done - 1].last + 1 - self.start_offset
             self.start_offset = self._ranges[done - 1].last + 1
             del self._ranges[:done]
 

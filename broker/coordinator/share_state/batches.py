@@ -1,7 +1,9 @@
 """Merges the state batches of a share partition. No I/O."""
 
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterable
 from heapq import heappop, heappush
+from operator import attrgetter
 
 from cluster.wire.messages.share_state import DeliveryState, StateBatch
 
@@ -30,6 +32,18 @@ def merge_batches(batches: Iterable[StateBatch], start_offset: int) -> list[Stat
         last_offset = min(winner.last_offset, unseen[-1].first_offset - 1) if unseen else winner.last_offset
         _append(merged, offset, last_offset, winner)
         offset = last_offset + 1
+    return merged
+
+
+def with_changes(batches: Iterable[StateBatch], changes: Iterable[StateBatch], start_offset: int) -> list[StateBatch]:
+    """Like `merge_batches` of both, if `batches` is one of its results. It looks only at the batches that change."""
+    first, last, merged = attrgetter("first_offset"), attrgetter("last_offset"), list(batches)
+    begin = bisect_left(merged, start_offset, key=last)
+    merged[: begin + 1] = merge_batches(merged[begin : begin + 1], start_offset)
+    for change in merge_batches(changes, start_offset):
+        begin = bisect_left(merged, change.first_offset - 1, key=last)
+        end = bisect_right(merged, change.last_offset + 1, key=first)
+        merged[begin:end] = merge_batches([*merged[begin:end], change], start_offset)
     return merged
 
 

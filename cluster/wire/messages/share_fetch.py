@@ -75,6 +75,8 @@ class AcknowledgementBatch(Struct):
     acknowledge_types: Array[int8] = field("0+")
     #: Blumfeld-specific: why the records are released or rejected, for their dead letters.
     reason: str = field("0+", tag=PRIVATE_TAG)
+    #: Blumfeld-specific: the released record has failed by itself, and not as a part of a batch.
+    is_own_failure: bool = field("0+", tag=PRIVATE_TAG + 1)
 
 
 class ForgottenShareTopic(Struct):
@@ -120,6 +122,8 @@ class AcquiredRecords(Struct):
     first_offset: int64 = field("0+")
     last_offset: int64 = field("0+")
     delivery_count: int16 = field("0+")
+    #: Blumfeld-specific: the last delivery has ended with `AcknowledgementBatch.is_own_failure`.
+    had_own_failure: bool = field("0+", tag=PRIVATE_TAG)
 
 
 class ShareNodeEndpoint(Struct):

@@ -95,3 +95,16 @@ class ShareSnapshotValue(Data, versions="0", flexible="0+"):
     expired_count: int64 = field("0+", tag=PRIVATE_TAG + 3)
     #: The wall time at which `expired_count` last rose.
     expired_timestamp: int64 = field("0+", tag=PRIVATE_TAG + 4)
+
+
+class ShareChangesKey(Data, versions="100"):
+    """Blumfeld-specific. The value is a `ShareSnapshotValue` with only the batches that have changed.
+
+    It applies to the snapshot with the same epoch and time of creation. A broker that does not know this key skips it.
+    """
+
+    group_id: str = field("100")
+    topic_id: Uuid = field("100")
+    partition: int32 = field("100")
+    #: Counts from 0 after each snapshot, so compaction removes the changes of earlier ones.
+    number: int32 = field("100")

@@ -637,7 +637,7 @@ def share_writes_omit_the_state_of_records(patch: Patch) -> None:
 
 
 def the_share_coordinator_keeps_only_the_latest_write(patch: Patch) -> None:
-    patch.setattr(share_shard, "merge_batches", lambda batches, start_offset: merge_batches(batches[-1:], start_offset))
+    patch.setattr(share_shard, "with_changes", lambda old, new, start: merge_batches([*old, *new][-1:], start))
 
 
 def the_share_coordinator_loads_no_batches(patch: Patch) -> None:

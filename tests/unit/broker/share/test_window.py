@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from broker.coordinator.share_state.batches import merge_batches
+from broker.coordinator.share_state.batches import merge_batches, with_changes
 from broker.share.acknowledgements import OFFSETS_IN_FLIGHT_MAX, Acknowledgement, parse_acknowledgements
 from broker.share.window import DeliveryWindow
 from cluster.errors import ErrorCode, KafkaError
@@ -30,13 +30,37 @@ def test_one_invalid_acknowledgement_prevents_the_others():
     assert (raised.value.code, window.held_count, window.version) == (ErrorCode.INVALID_RECORD_STATE, 4, 0)
 
 
-def test_an_unfinished_record_limits_how_far_delivery_runs_ahead():
+def test_only_unfinished_records_count_for_the_limit_and_finished_ones_take_no_memory():
     window = window_of(record_locks_max=100)
-    assert acquire(window, "a", 500) == [(0, 99, 1)]
-    acknowledge(window, "a", (1, 99, ACCEPT))
-    assert acquire(window, "a", 500) == []
-    acknowledge(window, "a", (0, 0, ACCEPT))
-    assert acquire(window, "a", 500) == [(100, 199, 1)]
+    acquire(window, "b", 1)
+    for first in range(1, 1000, 99):
+        assert (acquire(window, "a", 500), acquire(window, "a", 500)) == ([(first, first + 98, 1)], [])
+        acknowledge(window, "a", *[(offset, offset, ACCEPT) for offset in range(first, first + 99)])
+    assert (window.start_offset, window.complete_count, len(window._ranges)) == (0, 1089, 2)
+
+
+@pytest.mark.long
+def test_a_state_that_would_outgrow_its_record_waits_for_the_oldest_record():
+    window = window_of(record_locks_max=100)
+    acquire(window, "b", 1)
+    while acquired := acquire(window, "a", 500):
+        offsets = range(acquired[0][0], acquired[0][1] + 1)
+        acknowledge(window, "a", *[(offset, offset, REJECT if offset % 2 else ACCEPT) for offset in offsets])
+    assert 8000 <= window.end_offset <= 8100
+    acknowledge(window, "b", (0, 0, ACCEPT))
+    assert (window.complete_count, bool(acquire(window, "a", 1))) == (0, True)
+
+
+@pytest.mark.parametrize("is_own_failure", [False, True])
+def test_a_record_that_has_failed_by_itself_needs_no_fetch_of_its_own_until_its_worker_crashes(is_own_failure):
+    window = window_of(delivery_count_limit=6)
+    for _ in range(3):
+        acquire(window, "a", 1)
+        acknowledge(window, "a", (0, 0, RELEASE, "KeyError", is_own_failure))
+    assert acquire(window, "a", 5) == [(0, 0, 4), *[(1, 4, 1)] * is_own_failure]
+    window.release_member("a", 0)
+    window.stored_version = window.version
+    assert acquire(window, "a", 5) == [(0, 0, 5)]
 
 
 def test_a_huge_batch_is_acquired_in_parts():
@@ -155,7 +179,9 @@ def test_stored_writes_restore_the_window_in_any_order(seed):
     rng.shuffle(writes)
     stored = []
     for batches in writes:
-        stored = merge_batches([*stored, *batches], window.start_offset)
+        expected = merge_batches([*stored, *batches], window.start_offset)
+        stored = with_changes(stored, batches, window.start_offset)
+        assert stored == expected
     window.stored_version = 0
     assert stored == merge_batches(window.unstored_batches(), window.start_offset)
 
