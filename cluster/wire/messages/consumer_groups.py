@@ -24,6 +24,8 @@ class ConsumerGroupHeartbeatRequest(Request["ConsumerGroupHeartbeatResponse"], a
     subscribed_topic_regex: str | None = field("1+", nullable="1+")
     server_assignor: str | None = field("0+", nullable="0+")
     topic_partitions: Array[TopicPartitions] | None = field("0+", nullable="0+")
+    #: Not in Kafka. A shorter session timeout that the member asks for, until its next heartbeat. 0 for none.
+    session_timeout_ms: int32 = field("0+", tag=PRIVATE_TAG)
 
 
 class TopicPartitions(Struct):

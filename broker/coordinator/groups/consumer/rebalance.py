@@ -33,6 +33,7 @@ from broker.coordinator.groups.consumer.subscriptions import (
 from broker.coordinator.groups.group import RAISE_BATCH_LIMIT, GroupContext
 from broker.coordinator.groups.member_epochs import LEFT_EPOCH, MemberTimeouts, assignment_delay_ms
 from broker.coordinator.groups.rebalance_history import Cause, RebalanceHistory, format_log_line
+from broker.coordinator.groups.settings import group_override
 from cluster.errors import KafkaError
 from cluster.ids import Uuid
 from cluster.metadata.image import TopicImage
@@ -99,6 +100,17 @@ class Rebalance:
         """Restart the member's session."""
         member = self.state.members[member_id]
         self.timeouts.sessions.set(member_id, now.monotonic_ms + self.session_timeout_ms(member))
+
+    def shorten_session(self, now: Now, member_id: str, wanted_ms: int) -> int:
+        """Restart the session with the member's own timeout, unless the group has one. Return the timeout.
+
+        Differs from Kafka, where the partitions of a killed member wait for at least 45 seconds by default.
+        """
+        context, timeout_ms = self.context, self.session_timeout_ms(self.state.members[member_id])
+        if group_override(context.image, self.group_id, context.consumer.session_timeout_ms.name) is None:
+            timeout_ms = min(timeout_ms, max(wanted_ms, context.config.session_timeout_ms_min))
+        self.timeouts.sessions.set(member_id, now.monotonic_ms + timeout_ms)
+        return timeout_ms
 
     def start_timers(self, now: Now) -> None:
         """Start full session and revocation timeouts for all members, after loading."""
