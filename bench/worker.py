@@ -6,7 +6,8 @@
     python bench/worker.py --bootstrap 127.0.0.1:9092   measure on a running cluster
 
 A handler sleeps for 10 ms, or only yields. The rows with tracing use OpenTelemetry's SDK, which samples every span and
-exports none. The last table compares batches of 500 and an empty handler with a loop that only polls.
+exports none. The table `batches` compares batches of 500 and an empty handler with a loop that only polls. In `sends`,
+each handler sends a record. In `queue`, a share group does the work, and some jobs always fail.
 
 Each worker runs in its own process, and is timed from its first record to its last. Each figure is the median of the
 runs, in records per second, and per second of the worker's CPU time.
@@ -21,7 +22,7 @@ import threading
 import time
 import uuid
 from collections.abc import Callable
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from functools import partial
 from statistics import median
 from typing import Any
@@ -130,6 +131,44 @@ def read_lists_blocking(bootstrap: str, topic: str, _sleep_s: float, count: int,
         consumer.commit()
 
 
+async def run_sending(
+    bootstrap: str, topic: str, _sleep_s: float, count: int, *, order: Any, sends: bool = True
+) -> None:
+    from client import Consumer, Producer
+
+    async def handle(record: Any) -> None:
+        if sends:
+            await producer.send(f"{topic}.out", record.value, key=record.key)
+        tally.on_finished(record.key, record.offset)
+
+    async with Producer(bootstrap_servers=bootstrap) as producer, Consumer(settings(bootstrap)) as consumer:
+        tally = Tally(count, consumer.stop)
+        consumer.subscribe(topic)
+        await consumer.run(handle, order=order)
+
+
+def run_queue(
+    bootstrap: str, topic: str, _sleep_s: float, count: int, *, bad_step: int = 0, loops: bool = False
+) -> None:
+    """Every `bad_step`th job fails in all its attempts."""
+    from client.sync import ShareConsumer
+
+    def handle(job: Any) -> None:
+        if bad_step and job.offset % bad_step == 0:
+            raise LookupError
+        tally.on_finished(b"%d" % job.offset, job.offset)
+
+    logging.disable(logging.WARNING)
+    with ShareConsumer(bootstrap_servers=bootstrap, group_id=uuid.uuid4().hex) as consumer:
+        tally = Tally(count - (count // bad_step if bad_step else 0), consumer.stop)
+        consumer.subscribe(topic)
+        if not loops:
+            consumer.run(handle)
+        for job in consumer:
+            with suppress(LookupError), job:
+                handle(job)
+
+
 async def run_pyrallel(bootstrap: str, topic: str, sleep_s: float, count: int) -> None:
     from pyrallel_consumer.config import KafkaConfig
     from pyrallel_consumer.consumer import PyrallelConsumer
@@ -165,11 +204,24 @@ READERS: dict[str, Callable[..., Any]] = {
     "sync poll": partial(read_lists_blocking, polls=True),
     "sync run_batches": read_lists_blocking,
 }
+SENDERS: dict[str, Callable[..., Any]] = {
+    "key": partial(run_sending, order="key"),
+    "partition": partial(run_sending, order="partition"),
+    "partition, no send": partial(run_sending, order="partition", sends=False),
+}
+QUEUES: dict[str, Callable[..., Any]] = {
+    "sync run": run_queue,
+    "sync run, 1 % bad": partial(run_queue, bad_step=100),
+    "sync loop": partial(run_queue, loops=True),
+    "sync loop, 1 % bad": partial(run_queue, bad_step=100, loops=True),
+}
 #: Each table's title, the time that a handler sleeps, the number of records, and the rows.
 TABLES = {
     "slow": ("handlers of 10 ms", 0.01, 40_000, WORKERS),
     "quick": ("handlers of 0 ms", 0.0, 200_000, WORKERS),
     "batches": ("batches of 500", 0.0, 1_000_000, READERS),
+    "sends": ("handlers that send", 0.0, 5000, SENDERS),
+    "queue": ("jobs of a queue", 0.0, 200_000, QUEUES),
 }
 
 
@@ -191,7 +243,8 @@ def compare(bootstrap: str, given: argparse.Namespace) -> None:
         pythons = {name: python for name in rows if (python := others.get(name, sys.executable))}
         topic, times = f"bench-{uuid.uuid4().hex[:8]}", {name: list[tuple[float, float]]() for name in pythons}
         with sync.Admin(bootstrap_servers=bootstrap) as admin:
-            admin.create_topic(NewTopic(name=topic, partitions=1, replication_factor=1))
+            for name in (topic, f"{topic}.out"):
+                admin.create_topic(NewTopic(name=name, partitions=1, replication_factor=1))
             try:
                 with sync.Producer(bootstrap_servers=bootstrap) as producer:
                     for number in range(count):
@@ -200,7 +253,7 @@ def compare(bootstrap: str, given: argparse.Namespace) -> None:
                     for name, python in pythons.items():
                         times[name].append(measure(python, name, bootstrap, topic, sleep_s, count))
             finally:
-                admin.delete_topics([topic])
+                admin.delete_topics([topic, f"{topic}.out"])
         print(f"{title:<22} {'records/s':>10} {'per CPU s':>10}")
         for name, results in times.items():
             rates = (f"{count / median(each):>10,.0f}" for each in zip(*results, strict=True))
@@ -218,7 +271,7 @@ def main() -> None:
     given = parser.parse_args()
     if given.work:
         name, bootstrap, topic, sleep_s, count = given.work
-        if coroutine := (WORKERS | READERS)[name](bootstrap, topic, float(sleep_s), int(count)):
+        if coroutine := (WORKERS | READERS | SENDERS | QUEUES)[name](bootstrap, topic, float(sleep_s), int(count)):
             asyncio.run(coroutine)
         return
     with given_or_one_node(given.bootstrap, PORT) as bootstrap:

@@ -13,7 +13,6 @@ from broker import api
 from broker.requests.registry import ServedApi, served_apis
 from cli.reference import reference
 from client.config import CLIENT_KEYS, CONSUMER_KEYS, PRODUCER_KEYS, SHARE_CONSUMER_KEYS
-from client.consumer.run import defaults
 from cluster.config.keys import BROKER_KEYS, TOPIC_KEYS
 from cluster.config.resource_keys import GROUP_KEYS
 from cluster.config.values import INT_MAX, LONG_MAX, ConfigType, Key
@@ -117,7 +116,7 @@ def _class_section(cls: type) -> Iterator[str]:
         if is_method and node.name not in seen and (node.name == "__init__" or not node.name.startswith("_")):
             seen.add(node.name)
             yield f"### {cls.__name__}{'' if node.name == '__init__' else f'.{node.name}'}\n"
-            yield f"```python\n{_signature(node, cls.__name__)}\n```\n"
+            yield f"```python\n{_signature(node, cls)}\n```\n"
             if text := ast.get_docstring(node):
                 yield f"{text}\n"
 
@@ -127,14 +126,16 @@ def _definition(cls: type) -> ast.ClassDef:
     return next(node for node in tree.body if isinstance(node, ast.ClassDef) and node.name == cls.__name__)
 
 
-def _signature(node: ast.FunctionDef | ast.AsyncFunctionDef, owner: str) -> str:
+def _signature(node: ast.FunctionDef | ast.AsyncFunctionDef, owner: type) -> str:
     returns = ast.unparse(node.returns).strip("'")
     if {"property", "cached_property"} & set(map(ast.unparse, node.decorator_list)):
         return f"{node.name}: {returns}"
     arguments = re.sub(r"^(self|cls)(, )?", "", ast.unparse(node.args))
-    arguments = re.sub(r"\bdefaults\.(\w+)", lambda found: str(getattr(defaults, found[1])), arguments)
+    if any(ast.unparse(each).startswith("takes_options") for each in node.decorator_list):
+        options = list(inspect.signature(getattr(owner, node.name)).parameters.values())[2:]
+        arguments = re.sub(r"options: \w+$", ", ".join(["*", *map(str, options)]), arguments)
     if node.name == "__init__":
-        return f"{owner}({arguments})"
+        return f"{owner.__name__}({arguments})"
     return f"{'async ' * isinstance(node, ast.AsyncFunctionDef)}{node.name}({arguments}) -> {returns}"
 
 

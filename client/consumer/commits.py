@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Coroutine, Mapping
 from contextlib import suppress
 from copy import copy
 from functools import partial
-from typing import Any
+from typing import Any, Final
 
 from client.config import ConsumerConfig
 from client.consumer.last_records import LastRecords
@@ -18,6 +18,7 @@ from client.consumer.progress import Progress
 from client.errors import failure
 from client.group.coordinator import Coordinator
 from client.group.membership import Identity
+from client.group.reconciled import ConsumerProtocolMembership
 from client.group.session import GroupSession
 from client.network.background import Job
 from client.network.client import Cluster
@@ -26,6 +27,8 @@ from client.network.retry import Deadline
 from client.offsets import OffsetAndMetadata
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
+
+_FOUND_METADATA_MAX: Final = 1000
 
 #: Offsets to commit, each with optional metadata.
 Offsets = Mapping[TopicPartition, int | OffsetAndMetadata]
@@ -56,7 +59,12 @@ class Commits:
         self.session: GroupSession | None = None
         self._jobs: deque[Job] = deque()
         self._automatic: Job | None = None
-        self._next_automatic_ms = 0
+        self.interval_ms = config.auto_commit_interval_ms
+        self._last_automatic_ms: int | None = None
+        #: The last offset that this consumer has committed or looked up, for each partition.
+        self.offsets: dict[TopicPartition, int] = {}
+        #: The metadata that the lookups have found. Whoever needs it takes it out.
+        self.found_metadata: deque[str] = deque(maxlen=_FOUND_METADATA_MAX)
         #: When the last commit has succeeded.
         self.committed_ms: int | None = None
         self._outage = Outage()
@@ -73,7 +81,7 @@ class Commits:
 
     def on_subscribed(self, session: GroupSession) -> None:
         self.session = session
-        self._next_automatic_ms = self._clock.now_ms() + self._config.auto_commit_interval_ms
+        self._last_automatic_ms = self._clock.now_ms()
 
     def require_coordinator(self) -> Coordinator:
         if self.coordinator is None:
@@ -109,7 +117,8 @@ class Commits:
         self._progress.on_committed(commit)
         self._outage.end()
         self._failure = None
-        if commit.offsets():
+        if offsets := commit.offsets():
+            self.offsets |= {partition: each.offset for partition, each in offsets.items()}
             self.committed_ms = self._clock.now_ms()
 
     def send_in_background(self, commit: PendingCommit, callback: CommitCallback | None) -> None:
@@ -139,16 +148,16 @@ class Commits:
             return
         if (starts := self._progress.commit_starts()) is not None:
             self._start(partial(self._send_starts, starts))
-        now_ms = self._clock.now_ms()
-        if now_ms >= self._next_automatic_ms:
-            self._next_automatic_ms = now_ms + self._config.auto_commit_interval_ms
+        if self.time_to_automatic_ms() <= 0:
+            self._last_automatic_ms = self._clock.now_ms()
             if self._automatic is None or self._automatic.has_ended:
                 deadline = self._request_deadline()
                 self._automatic = self._start(partial(self._send_or_log, self._begin_default(), deadline))
 
     def time_to_automatic_ms(self) -> int:
         """Return the time after which a poll starts the next automatic commit."""
-        return self._next_automatic_ms - self._clock.now_ms()
+        last_ms = self._last_automatic_ms
+        return 0 if last_ms is None else last_ms + self.interval_ms - self._clock.now_ms()
 
     async def wait(self, deadline: Deadline) -> None:
         """Wait for the commits in the background."""
@@ -160,14 +169,17 @@ class Commits:
     async def look_up(self, partitions: Collection[TopicPartition]) -> Mapping[TopicPartition, OffsetAndMetadata]:
         """Return the committed offsets at which newly assigned partitions start. Raises KafkaError."""
         identity = None
-        if self.session is not None and self._config.group_protocol == "consumer":
+        if self.session is not None and isinstance(self.session.membership, ConsumerProtocolMembership):
             identity = self.session.membership.identity
-        return await self.require_coordinator().committed(
+        offsets = await self.require_coordinator().committed(
             partitions,
             self._request_deadline(),
             identity=identity,
             require_stable=self._config.isolation_level == "read_committed",
         )
+        self.offsets |= {partition: each.offset for partition, each in offsets.items()}
+        self.found_metadata.extend({each.metadata: None for each in offsets.values() if each.metadata})
+        return offsets
 
     def _begin_default(self) -> PendingCommit:
         if self._progress.is_explicit:

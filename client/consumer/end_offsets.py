@@ -1,4 +1,4 @@
-"""Looks up the ends of the partitions that are not being fetched, so that a group's consumer knows its whole lag."""
+"""Looks up the high watermarks of the partitions that are not being fetched, so that health knows the whole lag."""
 
 from typing import Final, NamedTuple
 
@@ -6,7 +6,7 @@ from client.config import ConsumerConfig
 from client.consumer.fetcher import Fetcher, FetchStatus
 from client.network.client import Cluster
 from client.network.outage import GRACE_MS
-from client.offsets import LATEST, list_offsets
+from client.offsets import LATEST, READ_UNCOMMITTED, list_offsets
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 
@@ -21,11 +21,10 @@ class _End(NamedTuple):
 
 
 class EndOffsets:
-    def __init__(self, cluster: Cluster, config: ConsumerConfig, fetcher: Fetcher, isolation_level: int) -> None:
+    def __init__(self, cluster: Cluster, config: ConsumerConfig, fetcher: Fetcher) -> None:
         self._cluster = cluster
         self._config = config
         self._fetcher = fetcher
-        self._isolation_level = isolation_level
         #: It is replaced, and never changed.
         self._ends: dict[TopicPartition, _End] = {}
         self._job = cluster.background.job(self._run, "consumer end offsets")
@@ -37,7 +36,7 @@ class EndOffsets:
 
     def latest(self, partition: TopicPartition, status: FetchStatus, now_ms: int) -> int | None:
         """Return the end from the last fetch or lookup, or None if neither is recent. Any thread may call it."""
-        offset, known_ms = status.end_offset, status.fetched_ms
+        offset, known_ms = status.high_watermark, status.fetched_ms
         if (end := self._ends.get(partition)) is not None and end.fetched_ms == status.fetched_ms:
             offset, known_ms = end.offset, end.asked_ms
         age_ms_max = 2 * (_INTERVAL_MS + self._config.fetch_max_wait_ms) + GRACE_MS
@@ -57,7 +56,7 @@ class EndOffsets:
             ends = {partition: end for partition, end in self._ends.items() if partition in stale}
             if stale:
                 deadline = self._cluster.deadline(self._config.request_timeout_ms)
-                found = await list_offsets(self._cluster, dict.fromkeys(stale, LATEST), self._isolation_level, deadline)
+                found = await list_offsets(self._cluster, dict.fromkeys(stale, LATEST), READ_UNCOMMITTED, deadline)
                 # The fetches and commits report an unreachable broker.
                 for partition, at in found.items():
                     if not isinstance(at, KafkaError):

@@ -49,8 +49,8 @@ class OpenRecords:
 
     def trouble(self, partition: TopicPartition, offset: int) -> KafkaError | None:
         """Any thread may call it."""
-        stopped_ms, holder = self.stopped_ms(partition, offset) or 0, self._progress.holder
-        if stopped_ms < self._config.max_poll_interval_ms or (holder is not None and holder.holds_records(partition)):
+        stopped_ms = self.stopped_ms(partition, offset) or 0
+        if stopped_ms < self._config.max_poll_interval_ms or self._progress.holder is not None:
             return None
         reason = f"{_not_acknowledged(partition, offset)}, so commits have stopped for {stopped_ms // 1000} s"
         return timed_out("", reason, _ADVICE)

@@ -9,13 +9,13 @@ Source: KIP-429 (cooperative rebalances), KIP-848.
 import asyncio
 import re
 from collections.abc import Callable, Collection
+from dataclasses import replace
 from typing import Any, Final, assert_never
 
 from client.config import ConsumerConfig
 from client.consumer.commits import Commits
 from client.consumer.open_records import OpenRecords
 from client.consumer.progress import Progress
-from client.consumer.run.worker import worker_of_handler
 from client.consumer.subscription import ListenerMethod, RebalanceListener, SubscriptionPattern, Topics, maybe_await
 from client.group.classic import ClassicMembership
 from client.group.membership import Assigned, Callback, Lost, Membership, MembershipSettings, Revoked
@@ -29,6 +29,8 @@ from cluster.ids import TopicPartition, format_uuid
 #: After the end of `run`, the program has so long to close the consumer or to read again, before the member leaves.
 _AFTER_RUN_MS: Final = 3000
 _BUSY_CHECK_MS: Final = 10
+#: The partitions of a killed worker resume after this time, and one more heartbeat of another member.
+_WORKER_SESSION_MS: Final = 9000
 
 
 class Rebalances:
@@ -111,6 +113,21 @@ class Rebalances:
             self._open_records.on_given_up(self._progress.assignment)
         await self._commits.wait(deadline)
 
+    def prefer_consumer_protocol(self) -> None:
+        """Try KIP-848 first, unless a setting has chosen the protocol, or the member has begun to join.
+
+        Its rebalances stop only the partitions that move. `range` keeps topics co-partitioned, as it does by default in
+        the classic protocol.
+        """
+        if (session := self.session) is not None and not (self._config.names_protocol or session.has_begun):
+            assignor = self._config.group_remote_assignor or "range"
+            settings = replace(self._settings(), remote_assignor=assignor, own_session_timeout_ms=_WORKER_SESSION_MS)
+            session.try_first(self._consumer_protocol_membership(settings))
+
+    @property
+    def next_callback(self) -> Callback | None:
+        return None if self.session is None else self.session.membership.next_callback()
+
     def on_run_ended(self) -> None:
         """A member that nothing polls would keep its partitions, and block rebalances, for max.poll.interval.ms."""
         if self.session is not None:
@@ -121,13 +138,13 @@ class Rebalances:
         self._progress.on_topics(self._cluster.metadata.topics)
         self._wake_fetches()
 
-    async def run_callbacks(self, may_start: Callable[[], bool]) -> None:
+    async def run_callbacks(self, may_start: Callable[[Callback], bool]) -> None:
         """Run the pending callbacks, each if `may_start` agrees. Raises a listener's or the membership's error."""
         if (session := self.session) is None:
             return
         async with self._callback_lock:
             await self._await_callback()
-            while self.session is session and (callback := session.membership.next_callback()) and may_start():
+            while self.session is session and (callback := session.membership.next_callback()) and may_start(callback):
                 task = asyncio.create_task(self._run_callback(session, callback), name="rebalance callback")
                 self._callback = self._cluster.background.own(task)
                 await self._await_callback()
@@ -135,8 +152,16 @@ class Rebalances:
             raise session.membership.error
 
     def _create_membership(self) -> Membership:
+        if self._config.group_protocol == "consumer":
+            return self._consumer_protocol_membership(self._settings())
+        return ClassicMembership(self._settings())
+
+    def _consumer_protocol_membership(self, settings: MembershipSettings) -> Membership:
+        return ConsumerProtocolMembership(settings, format_uuid(self._cluster.rng.uuid()))
+
+    def _settings(self) -> MembershipSettings:
         config = self._config
-        settings = MembershipSettings(
+        return MembershipSettings(
             group_id=config.group_id,
             group_instance_id=config.group_instance_id or None,
             session_timeout_ms=config.session_timeout_ms,
@@ -147,9 +172,6 @@ class Rebalances:
             rack=config.client_rack,
             retry_backoff_ms=config.retry_backoff_ms,
         )
-        if config.group_protocol == "consumer":
-            return ConsumerProtocolMembership(settings, format_uuid(self._cluster.rng.uuid()))
-        return ClassicMembership(settings)
 
     async def _await_callback(self) -> None:
         """Raise the exception of the last callback. A first cancellation waits for its end, and later ones do not."""
@@ -175,7 +197,9 @@ class Rebalances:
                     self.set_assignment({*self._progress.assignment, *partitions})
                     await self._call_listener(self.listener.on_partitions_assigned, partitions)
                 case Revoked():
-                    await self._wait_for_records(callback.partitions)
+                    # A holder has waited before it has let this callback start.
+                    if self._progress.holder is None:
+                        await self._wait_for_records(callback.partitions)
                     await self._commits.commit_automatically()
                     await self._call_revoked(partitions)
                 case Lost():
@@ -255,8 +279,8 @@ class Rebalances:
         if not self._progress.is_explicit:
             return
         # The group must not remove this member meanwhile. A handler that closes its consumer waits for itself.
-        config = self._config
-        if self._progress.holder is None or worker_of_handler.get() is self._progress.holder:
+        config, holder = self._config, self._progress.holder
+        if holder is None or holder.is_caller_a_handler:
             wait_ms = min(config.acknowledgement_wait_ms, config.max_poll_interval_ms // 2)
         else:
             wait_ms = config.handler_wait_ms

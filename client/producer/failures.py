@@ -2,6 +2,7 @@
 
 A failure is raised to its sender, which is a thread or a task. A program may also send in some threads and flush in
 another, so the first `flush` of any other caller raises it too, unless the sender is flushing at that time.
+The failures of a handler of `run` concern only that handler.
 """
 
 import os
@@ -16,6 +17,7 @@ from weakref import WeakKeyDictionary, WeakSet
 from client.errors import ClientError
 from client.producer.delivery import SentBy
 from client.producer.exit_code import note_lost_records
+from client.producer.handler_sends import HandlerSends, running_handler
 from client.wording import count
 from cluster.errors import KafkaError
 
@@ -71,7 +73,7 @@ class UnseenFailures:
     def add_late(self, sender: object, error: KafkaError) -> None:
         """A record has failed before its sender was noted."""
         with self._lock:
-            if sender is not None:
+            if sender is not None and not isinstance(sender, HandlerSends):
                 self._untold.setdefault(sender, _Tally(error, 1))
 
     @contextmanager
@@ -80,6 +82,8 @@ class UnseenFailures:
         self._flushing.add(caller)
         try:
             yield
+            if (handler := running_handler()) is not None and (error := handler.take_error()) is not None:
+                raise error
             self.raise_any(sys.exception(), caller, is_last_call=False)
         finally:
             self._flushing.discard(caller)
@@ -137,8 +141,9 @@ class UnseenFailures:
         error, indexes, seen, senders = self._kept.popleft()
         sender_of = {index: each.sender for each in senders.copy() for index in range(each.first, each.end)}
         for sender, record_count in Counter(sender_of.get(index) for index in indexes if index not in seen).items():
-            known = sender if sender in self._unraised or len(self._unraised) < _KEPT_MAX else None
-            self._unraised[known] = _Tally(error, record_count).plus(self._unraised.get(known))
+            if not isinstance(sender, HandlerSends):
+                known = sender if sender in self._unraised or len(self._unraised) < _KEPT_MAX else None
+                self._unraised[known] = _Tally(error, record_count).plus(self._unraised.get(known))
 
 
 def abandon_all() -> None:

@@ -29,6 +29,7 @@ from client.producer.delivery import OnDelivery as OnDelivery
 from client.producer.delivery import RecordMetadata as RecordMetadata
 from client.producer.encoder import HeaderPairs as HeaderPairs
 from client.producer.encoder import RecordEncoder, TracingEncoder
+from client.producer.handler_sends import handler_sends
 from client.producer.intake import Intake, check_still_open
 from client.producer.intake import Partitioner as Partitioner
 from client.producer.open_batches import append_to_open
@@ -155,7 +156,10 @@ class Producer(Generic[SentKeyT, SentValueT]):
             if not isinstance(admitted, Delivery):
                 admitted = await admitted
             delivery, needs_turn = admitted, sender.needs_turn
-        if not delivery._set_sender(task := asyncio.current_task(sender.loop)):
+        if (handler := handler_sends.get()) is not None and handler.is_open and self._transactions is None:
+            delivery._set_sender(handler)
+            handler.add(delivery)
+        elif not delivery._set_sender(task := asyncio.current_task(sender.loop)):
             sender.on_sender_late(delivery, task)
         if needs_turn or now_ms not in sender.without_turn_ms:
             # Yield, so that a tight loop of sends does not starve the sender task.

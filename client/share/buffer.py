@@ -5,7 +5,8 @@ delivery without having been run. Blumfeld's brokers can undo a delivery, so wit
 
 - if it has waited for `WAIT_MS_MAX` while the application works;
 - if the application takes records *alone*. It does so while jobs are slow, and for a record that is *at risk*, that is,
-  near its delivery limit. All fetches are ended first, and the records are handed out only when all others are back.
+  near its delivery limit, unless it has failed by itself. All fetches are ended first, and the records are handed out
+  only when all others are back.
 
 The blocking consumer calls `take_next` in the application's thread. So the deque is only changed by single operations.
 """
@@ -29,6 +30,15 @@ class Buffered(NamedTuple):
     session: ShareSession
     key: TopicIdPartition
     acquired_ms: int
+    #: Whether its last attempt has failed by itself, so that it neither crashes workers nor is only a bystander.
+    had_own_failure: bool = False
+
+    def keep(self, now_ms: int) -> None:
+        """Renew the lock for another max.poll.interval.ms."""
+        self.session.on_taken(self.key, self.record.offset, now_ms, self.session.turn)
+
+    def give_back(self) -> None:
+        self.session.give_back(self.key, self.record.offset)
 
 
 class RecordBuffer:
@@ -49,14 +59,14 @@ class RecordBuffer:
         self.is_reserved = False
         self._take_count = 0
 
-    def __bool__(self) -> bool:
-        return bool(self._records)
+    def __len__(self) -> int:
+        return len(self._records)
 
     def add(self, records: list[Buffered]) -> None:
         is_busy = self._busy_since_ms is not None
         for each in records:
             if self.is_reserved or (is_busy and self._is_at_risk(each)):
-                _give_back(each)
+                each.give_back()
             else:
                 self._records.append(each)
 
@@ -90,17 +100,17 @@ class RecordBuffer:
             records_max = self.fetch_size = 1
         self._records.extend(records[:records_max])
         for each in records[records_max:]:
-            _give_back(each)
+            each.give_back()
         self.is_reserved = True
 
-    def take(self, records_max: int, now_ms: int) -> list[ShareRecord[Any, Any]]:
+    def take(self, records_max: int, now_ms: int) -> list[Buffered]:
         """Return records. Those of a lost session are dropped, as they go to other members."""
-        records: list[ShareRecord[Any, Any]] = []
+        records: list[Buffered] = []
         self._take_count += 1
         while len(records) < records_max and (each := self._pop()) is not None:
             if not each.session.is_lost:
                 each.session.on_taken(each.key, each.record.offset, now_ms, self._take_count)
-                records.append(each.record)
+                records.append(each)
         if records and self._busy_since_ms is None:
             self._busy_since_ms = now_ms
         return records
@@ -136,10 +146,10 @@ class RecordBuffer:
 
     def give_back(self, is_chosen: Callable[[Buffered], bool]) -> None:
         for each in self._remove(is_chosen):
-            _give_back(each)
+            each.give_back()
 
     def _is_at_risk(self, each: Buffered) -> bool:
-        return 0 < self.at_risk_count <= each.record.delivery_count
+        return 0 < self.at_risk_count <= each.record.delivery_count and not each.had_own_failure
 
     def _remove(self, is_chosen: Callable[[Buffered], bool]) -> list[Buffered]:
         records = [each for each in iter(self._pop, None) if not each.session.is_lost]
@@ -151,7 +161,3 @@ class RecordBuffer:
             return self._records.popleft()
         except IndexError:
             return None
-
-
-def _give_back(each: Buffered) -> None:
-    each.session.give_back(each.key, each.record.offset)

@@ -21,7 +21,8 @@ from client.network.connection import Connection
 from client.network.retry import TRANSIENT_OR_UNKNOWN_TOPIC, Deadline
 from client.share.acquired import read_acquired
 from client.share.buffer import Buffered, RecordBuffer
-from client.share.record import ShareRecord
+from client.share.postponed import PostponedRecords
+from client.share.record import Acknowledge, ShareRecord, has_failed, postponed
 from client.share.session import ShareSession
 from client.threads import Handoff
 from cluster.errors import ErrorCode, KafkaError
@@ -37,6 +38,10 @@ from cluster.wire.messages.share_fetch import (
 
 #: How long the application waits for a broker to end a fetch or take records back, before it takes records alone.
 _SETTLE_MS_MAX: Final = 500
+#: While so many records wait for a retry, and none is accepted, there is one fetch of one record in this time. A
+#: dependency is probably down, maybe only for this member, but the next record may not need it.
+_OUTAGE_RECORDS: Final = 8
+_PROBE_MS: Final = 1000
 _FIRST_VERSION_WITH_RENEWAL: Final = 2
 _RETRIABLE: Final = TRANSIENT_OR_UNKNOWN_TOPIC | {
     ErrorCode.REQUEST_TIMED_OUT,
@@ -69,8 +74,8 @@ class _Broker:
         return self.fetch_connection is not None or self.is_releasing or self.session.has_unseen
 
 
-#: The broker and the session that acquired a record, its partition and offset, the type and the reason.
-_Acknowledgement = tuple[_Broker, ShareSession, TopicIdPartition, int, AcknowledgeType, str]
+#: The broker and the session that acquired a record, its partition, the record, the type and the reason.
+_Acknowledgement = tuple[_Broker, ShareSession, TopicIdPartition, ShareRecord[Any, Any], AcknowledgeType, str]
 
 
 class ShareFetchLoop:
@@ -94,6 +99,15 @@ class ShareFetchLoop:
         self._brokers: dict[int, _Broker] = {}
         self._jobs: list[Job] = []
         self.buffer = RecordBuffer(config.max_poll_records)
+        self._postponed = PostponedRecords()
+        #: The records that a worker keeps for a retry.
+        self.retrying_count = 0
+        #: When records have last arrived, or None if one has been accepted since.
+        self._arrived_ms: int | None = None
+        #: When a broker has last responded to a fetch of each assigned partition, or None if none has.
+        self.fetched_ms: dict[TopicIdPartition, int | None] = {}
+        #: Why the last fetch has failed, if it has.
+        self.fetch_error: KafkaError | None = None
         #: The most records that a waiting `poll` wants, or 0 if none is waiting.
         self._wanted = 0
         #: While the application waits to take records alone: when it stops waiting for the brokers.
@@ -109,6 +123,7 @@ class ShareFetchLoop:
     def assign(self, assignment: Collection[TopicIdPartition]) -> None:
         """Distribute the partitions among their leaders. Call this again when the metadata changes."""
         by_leader: dict[int, list[TopicIdPartition]] = {}
+        self.fetched_ms = {key: self.fetched_ms.get(key) for key in sorted(assignment)}
         for key in sorted(assignment):
             name = self._cluster.metadata.topic_name(key.topic_id)
             leader = None if name is None else self._cluster.metadata.leader(TopicPartition(name, key.partition))
@@ -125,7 +140,7 @@ class ShareFetchLoop:
             broker.partitions = by_leader.get(broker.node_id, ())
             broker.wakeup.set()
 
-    def take(self, records_max: int, *, is_only_caller: bool) -> list[ShareRecord[Any, Any]]:
+    def take(self, records_max: int, *, is_only_caller: bool) -> list[Buffered]:
         """Return buffered records. Return none while the brokers prepare for records to be taken alone."""
         buffer, clock = self.buffer, self._cluster.clock
         if self._settle_deadline is None and is_only_caller and buffer.must_be_taken_alone:
@@ -143,7 +158,26 @@ class ShareFetchLoop:
         records = buffer.take(records_max, clock.now_ms())
         if buffer and not had_deadline:
             self._wake_brokers()
+        if not records and self._postponed and (due := self._postponed.take(clock.now_ms())) is not None:
+            return [due]
         return records
+
+    def give_back(self, each: Buffered) -> None:
+        """Release a record that was taken. With Blumfeld's brokers, that uses up no attempt."""
+        each.give_back()
+        self._end_fetches_before_release()
+
+    def give_back_waiting(self) -> None:
+        """Release the records that the application has not taken, or has postponed."""
+        self.buffer.give_back(lambda _: True)
+        self._postponed.give_back()
+        self._end_fetches_before_release()
+
+    def _end_fetches_before_release(self) -> None:
+        for broker in self._brokers.values():
+            if broker.session.has_unseen:
+                self._end_fetch(broker)
+                broker.wakeup.set()
 
     def _is_settled(self, deadline: Deadline) -> bool:
         """Return whether no broker has a fetch or unseen records. A late broker is waited for only once."""
@@ -156,7 +190,10 @@ class ShareFetchLoop:
 
     def wait_ms_max(self) -> int | None:
         """Return the time after which `take` may have records although nothing has changed."""
-        return None if self._settle_deadline is None else self._settle_deadline.remaining_ms()
+        if self._settle_deadline is not None:
+            return self._settle_deadline.remaining_ms()
+        due_ms = self._postponed.next_due_ms
+        return None if due_ms is None else max(0, due_ms - self._cluster.clock.now_ms())
 
     def want(self, records_max: int) -> None:
         """Fetch up to `records_max` records from each broker while the buffer is empty. 0 stops that."""
@@ -186,6 +223,7 @@ class ShareFetchLoop:
         """Send the remaining acknowledgements and close the sessions, which releases all other records."""
         self._drain_threads()
         self._is_closing = True
+        self._postponed.give_back()
         for broker in self._brokers.values():
             self._end_fetch(broker)
         self._wake_brokers()
@@ -230,22 +268,31 @@ class ShareFetchLoop:
     async def _step(self, broker: _Broker) -> None:
         """Send the most urgent request, or wait until there is one. Raises KafkaError if the session fails."""
         session, now_ms = broker.session, self._cluster.clock.now_ms()
+        probe_ms = self._probe_ms() if self._wanted and self._may_fetch and broker.partitions else None
         if self.buffer.give_back_overdue(now_ms):
             self._wake_brokers()
         if session.has_unseen:
             await self._release_unseen(broker)
         elif session.renew_at_ms is not None and session.renew_at_ms <= now_ms:
+            self._postponed.keep(now_ms)
             since_ms = now_ms - self._config.max_poll_interval_ms
             self.buffer.give_back(lambda each: each.session is session and each.acquired_ms <= since_ms)
             await self._renew(broker, now_ms)
-        elif self._wanted and self._may_fetch and broker.partitions:
-            await self._fetch(broker, min(self._wanted, self.buffer.fetch_size))
+        elif self._wanted and self._may_fetch and broker.partitions and (probe_ms is None or probe_ms <= now_ms):
+            await self._fetch(broker, min(self._wanted, self.buffer.fetch_size) if probe_ms is None else 1)
         elif session.has_unsent:
             await self._acknowledge(broker, session.acknowledge_request())
-        elif times := [each for each in (session.renew_at_ms, self.buffer.give_back_at_ms()) if each is not None]:
+        elif times := [
+            each for each in (session.renew_at_ms, self.buffer.give_back_at_ms(), probe_ms) if each is not None
+        ]:
             await broker.wakeup.wait_at_most(self._cluster.clock, max(min(times) - now_ms, 0))
         else:
             await broker.wakeup.wait()
+
+    def _probe_ms(self) -> int | None:
+        """Return the time of the next fetch during an outage, or None if there seems to be none."""
+        is_outage = self.retrying_count + len(self._postponed) >= _OUTAGE_RECORDS
+        return self._arrived_ms + _PROBE_MS if is_outage and self._arrived_ms is not None else None
 
     @property
     def _may_fetch(self) -> bool:
@@ -278,19 +325,21 @@ class ShareFetchLoop:
             broker.fetch_connection = broker.ending = None
         self._check_session(response.error_code, response.error_message)
         self.buffer.at_risk_count = response.at_risk_count or self.buffer.at_risk_count
-        has_errors = False
+        failed, self.fetch_error = set(), None
         for topic in response.responses:
             for part in topic.partitions:
                 key = TopicIdPartition(topic.topic_id, part.partition_index)
                 self._on_acknowledged(key, part.acknowledge_error_code, part.acknowledge_error_message)
                 if part.error_code:
-                    has_errors = True
+                    failed.add(key)
                     self._on_fetch_error(failure(part.error_code, self._label(key), part.error_message))
                 elif part.acquired_records:
                     self._add_records(broker, key, part, response.acquisition_lock_timeout_ms)
+        answered = (self.fetched_ms.keys() & broker.partitions) - failed
+        self.fetched_ms = self.fetched_ms | dict.fromkeys(answered, self._cluster.clock.now_ms())
         broker.is_acknowledging = False
         self._on_change()
-        if has_errors or response.throttle_time_ms:
+        if failed or response.throttle_time_ms:
             await self._cluster.clock.sleep_ms(max(self._config.retry_backoff_ms, response.throttle_time_ms))
 
     def _add_records(self, broker: _Broker, key: TopicIdPartition, part: FetchedSharePartition, lock_ms: int) -> None:
@@ -301,22 +350,32 @@ class ShareFetchLoop:
         records, unusable, error = read_acquired(
             TopicPartition(name, key.partition), part, check_crcs=self._config.check_crcs
         )
-        now_ms = self._cluster.clock.now_ms()
+        self._arrived_ms = now_ms = self._cluster.clock.now_ms()
         session.on_acquired(key, (record.offset for record, _ in records), lock_ms, now_ms)
         for offset, kind in unusable.items():
             session.acknowledge(key, offset, kind)
-        if self._from_threads is None:
-            self._from_threads = Handoff(asyncio.get_running_loop(), self._queue)
-        acknowledge = partial(self._from_any_thread, self._from_threads, threading.get_ident(), broker, session, key)
+        acknowledge = self._acknowledger(broker, session, key)
         self.buffer.on_decoded(len(records), sum(len(each.key or b"") + len(each.value or b"") for each, _ in records))
+        failed = {each.first_offset for each in part.acquired_records if each.had_own_failure}
         self.buffer.add(
             [
-                Buffered(ShareRecord(record, count, acknowledge, self._decoder), session, key, now_ms)
+                Buffered(
+                    ShareRecord(record, count, acknowledge, self._decoder),
+                    session,
+                    key,
+                    now_ms,
+                    record.offset in failed,
+                )
                 for record, count in records
             ]
         )
         if error is not None:
             self._on_error(error)
+
+    def _acknowledger(self, broker: _Broker, session: ShareSession, key: TopicIdPartition) -> Acknowledge:
+        if self._from_threads is None:
+            self._from_threads = Handoff(asyncio.get_running_loop(), self._queue)
+        return partial(self._from_any_thread, self._from_threads, threading.get_ident(), broker, session, key)
 
     def _from_any_thread(
         self,
@@ -325,7 +384,7 @@ class ShareFetchLoop:
         broker: _Broker,
         session: ShareSession,
         key: TopicIdPartition,
-        offset: int,
+        record: ShareRecord[Any, Any],
         kind: AcknowledgeType,
         reason: str,
     ) -> None:
@@ -333,22 +392,31 @@ class ShareFetchLoop:
             text = f"a record of {self._label(key)} was acknowledged after close, so it will be delivered again"
             self._cluster.problems.warn("late acknowledgement", f"{text} -> to end a worker, call stop")
         elif threading.get_ident() == loop_thread:
-            self._queue((broker, session, key, offset, kind, reason))
+            self._queue((broker, session, key, record, kind, reason))
         else:
-            handoff.put((broker, session, key, offset, kind, reason))
+            handoff.put((broker, session, key, record, kind, reason))
 
     def _drain_threads(self) -> None:
         if self._from_threads is not None:
             self._from_threads.drain()
 
     def _queue(self, acknowledgement: _Acknowledgement) -> None:
-        broker, session, key, offset, kind, reason = acknowledgement
+        broker, session, key, record, kind, reason = acknowledgement
         if session.is_lost:
             self._on_acknowledged(
                 key, ErrorCode.SHARE_SESSION_NOT_FOUND, "the session that acquired the record has ended"
             )
+        elif kind is AcknowledgeType.RENEW:
+            again, failure_count = postponed(record, self._acknowledger(broker, session, key))
+            now_ms, chance = self._cluster.clock.now_ms(), self._cluster.rng.random()
+            self._postponed.add(Buffered(again, session, key, now_ms), failure_count, now_ms, chance)
+            self._on_change()
         else:
-            session.acknowledge(key, offset, kind, reason)
+            if kind is AcknowledgeType.ACCEPT:
+                self._arrived_ms = None
+            session.acknowledge(
+                key, record.offset, kind, reason, has_failed=kind is not AcknowledgeType.ACCEPT and has_failed(record)
+            )
             broker.wakeup.set()
 
     async def _acknowledge(self, broker: _Broker, request: ShareAcknowledgeRequest) -> None:
@@ -405,6 +473,7 @@ class ShareFetchLoop:
         )
 
     def _on_fetch_error(self, error: KafkaError) -> None:
+        self.fetch_error = error
         if error.code in _RETRIABLE:
             self._cluster.request_refresh()
         else:

@@ -8,6 +8,7 @@ from client.config import ShareConsumerConfig
 from client.errors import heartbeat_failure
 from client.group.coordinator import COORDINATOR_RETRIABLE, GROUP_KEY, CoordinatorAddress
 from client.network.client import Channel, Cluster
+from client.network.outage import Outage
 from client.network.retry import Deadline
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition
@@ -45,19 +46,28 @@ class ShareMembership:
         self._may_be_member = False
         self._topics: list[str] = []
         self.assignment: frozenset[TopicIdPartition] = frozenset()
+        #: Lasts while the coordinator does not accept the heartbeats.
+        self.outage = Outage()
 
     def subscribe(self, topics: Iterable[str]) -> None:
         self._topics = sorted(set(topics))
         self._wakeup.set()
 
+    @property
+    def has_joined(self) -> bool:
+        return self._epoch != _JOIN_EPOCH
+
     async def run(self) -> None:
         """Send heartbeats until cancelled."""
         backoff = self._cluster.backoff()
         while True:
+            self.outage.on_request(self._cluster.clock.now_ms())
             try:
                 delay_ms: float = await self._heartbeat()
+                self.outage.end()
                 backoff.reset()
             except KafkaError as error:
+                self.outage.on_failure(error)
                 delay_ms = backoff.next_ms()
                 if error.code in _REMOVED and self._epoch != _JOIN_EPOCH:
                     self._epoch = _JOIN_EPOCH

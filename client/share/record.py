@@ -4,25 +4,32 @@ from collections.abc import Callable
 from functools import cached_property
 from traceback import format_exception_only
 from types import TracebackType
-from typing import Generic, Self, cast
+from typing import Any, Final, Generic, Self, cast
 
 from client.arguments import wrong_type
 from client.consumer.decoder import RecordDecoder
 from client.consumer.record_reader import ConsumerRecord
+from client.consumer.run.outcomes import Failure, failure_of
 from client.serializers import KeyT, ValueT
 from cluster.records.record import Headers
 from cluster.wire.messages.share_fetch import REASON_CHARS_MAX, AcknowledgeType
 
-#: It receives the offset, the type and the reason.
-Acknowledge = Callable[[int, AcknowledgeType, str], None]
+#: It receives the record, the type and the reason. RENEW asks for the record to be kept, and returned again later.
+Acknowledge = Callable[["ShareRecord[Any, Any]", AcknowledgeType, str], None]
+_AFTER_FAILURE: Final = {
+    Failure.BAD_RECORD: AcknowledgeType.REJECT,
+    Failure.OUTAGE: AcknowledgeType.RENEW,
+    Failure.UNEXPLAINED: AcknowledgeType.RELEASE,
+}
 
 
 class ShareRecord(Generic[KeyT, ValueT]):
     """A record that this member holds until it accepts, releases or rejects it. Only the first of these calls counts.
 
-    As a context manager, with `with` or `async with`, it is accepted when the block ends, and released if the block
-    raises an exception, with that exception as the reason. The exception is not suppressed. The methods do not wait,
-    and any thread may call them.
+    As a context manager, with `with` or `async with`, it is accepted when the block ends. If the block raises
+    `BadRecord`, it is rejected. After `RetryLater`, the consumer keeps it, and returns it again with a growing delay,
+    which uses up no attempt. After any other exception it is released, with that exception as the reason. The exception
+    is not suppressed. The methods do not wait, and any thread may call them.
     """
 
     topic: str
@@ -35,6 +42,12 @@ class ShareRecord(Generic[KeyT, ValueT]):
     delivery_count: int
     #: The blocking consumer, which would close and release this record if the program kept only the record.
     _owner: object = None
+    #: Whether a worker acts on the outcome, so that a `with` block has no effect.
+    _has_worker = False
+    #: Whether the record's own block or handler has raised.
+    _has_failed = False
+    #: How often this delivery was postponed.
+    _postponements = 0
 
     def __init__(
         self, record: ConsumerRecord, delivery_count: int, acknowledge: Acknowledge, decoder: RecordDecoder
@@ -77,7 +90,7 @@ class ShareRecord(Generic[KeyT, ValueT]):
     def _settle(self, kind: AcknowledgeType, reason: str) -> None:
         acknowledge, self._acknowledge = self._acknowledge, None
         if acknowledge is not None:
-            acknowledge(self.offset, kind, reason)
+            acknowledge(self, kind, reason)
             self._owner = None
 
     def __enter__(self) -> Self:
@@ -86,10 +99,13 @@ class ShareRecord(Generic[KeyT, ValueT]):
     def __exit__(
         self, exc_type: type[BaseException] | None, exc: BaseException | None, traceback: TracebackType | None
     ) -> None:
-        if exc_type is None:
+        if self._has_worker:
+            return
+        if exc is None:
             self.accept()
         else:
-            self.release(exc or "")
+            self._has_failed = True
+            self._settle(_AFTER_FAILURE[failure_of(exc, ())], _describe(exc))
 
     async def __aenter__(self) -> Self:
         return self
@@ -98,6 +114,40 @@ class ShareRecord(Generic[KeyT, ValueT]):
         self, exc_type: type[BaseException] | None, exc: BaseException | None, traceback: TracebackType | None
     ) -> None:
         self.__exit__(exc_type, exc, traceback)
+
+
+def keep_alive(record: ShareRecord[Any, Any], owner: object) -> None:
+    """Let the record refer to `owner` until it is acknowledged."""
+    record._owner = owner
+
+
+def is_settled(record: ShareRecord[Any, Any]) -> bool:
+    return record._acknowledge is None
+
+
+def release_after_own_failure(record: ShareRecord[Any, Any], reason: str) -> None:
+    record._has_failed = True
+    record.release(reason)
+
+
+def has_failed(record: ShareRecord[Any, Any]) -> bool:
+    return record._has_failed
+
+
+def for_handler(decoder: RecordDecoder, record: ShareRecord[Any, Any]) -> ShareRecord[Any, Any]:
+    """Deserialize the record for an attempt of a worker. Raises what `decoder` raises."""
+    record._has_worker = True
+    if not decoder.is_identity:
+        decoded = decoder.decode(record.record)
+        vars(record).update(key=decoded.key, value=decoded.value)
+    return record
+
+
+def postponed(record: ShareRecord[Any, Any], acknowledge: Acknowledge) -> tuple[ShareRecord[Any, Any], int]:
+    """Return a new record for the same delivery, and how often that has been postponed now."""
+    again: ShareRecord[Any, Any] = ShareRecord(record.record, record.delivery_count, acknowledge, record._decoder)
+    again._postponements = record._postponements + 1
+    return again, again._postponements
 
 
 def _describe(reason: object) -> str:

@@ -27,8 +27,8 @@ from cluster.wire.messages.share_fetch import (
 #: Locks are renewed this many times per lock duration, so that one late renewal does not lose them.
 _RENEWALS_PER_LOCK: Final = 3
 
-#: The type and the reason of each offset.
-Acknowledgements = dict[TopicIdPartition, dict[int, tuple[AcknowledgeType, str]]]
+#: The type and the reason of each offset, and whether its record has failed by itself.
+Acknowledgements = dict[TopicIdPartition, dict[int, tuple[AcknowledgeType, str, bool]]]
 
 
 class ShareSession:
@@ -76,14 +76,16 @@ class ShareSession:
         if held and offset in held:
             held[offset] = now_ms
 
-    def acknowledge(self, key: TopicIdPartition, offset: int, kind: AcknowledgeType, reason: str = "") -> None:
+    def acknowledge(
+        self, key: TopicIdPartition, offset: int, kind: AcknowledgeType, reason: str = "", *, has_failed: bool = False
+    ) -> None:
         self._held.get(key, {}).pop(offset, None)
-        self._unsent.setdefault(key, {})[offset] = (kind, reason)
+        self._unsent.setdefault(key, {})[offset] = (kind, reason, has_failed)
 
     def give_back(self, key: TopicIdPartition, offset: int) -> None:
         """Queue the release of a record that the application has not taken, for `unseen_request`."""
         self._held.get(key, {}).pop(offset, None)
-        self._unseen.setdefault(key, {})[offset] = (AcknowledgeType.RELEASE, "")
+        self._unseen.setdefault(key, {})[offset] = (AcknowledgeType.RELEASE, "", False)
 
     def stop_renewing(self, key: TopicIdPartition) -> None:
         self._held.pop(key, None)
@@ -141,7 +143,7 @@ class ShareSession:
             self.renew_at_ms = None
             return None
         self.renew_at_ms = now_ms + self._lock_duration_ms // _RENEWALS_PER_LOCK
-        renewals = {key: dict.fromkeys(held, (AcknowledgeType.RENEW, "")) for key, held in self._held.items()}
+        renewals = {key: dict.fromkeys(held, (AcknowledgeType.RENEW, "", False)) for key, held in self._held.items()}
         request = self._acknowledge_request(renewals, self._take_epoch())
         request.is_renew_ack = True
         return request
@@ -182,16 +184,18 @@ def _topics(acknowledgements: Acknowledgements) -> list[ShareTopic]:
     ]
 
 
-def _batches(outcomes: Mapping[int, tuple[AcknowledgeType, str]]) -> list[AcknowledgementBatch]:
+def _batches(outcomes: Mapping[int, tuple[AcknowledgeType, str, bool]]) -> list[AcknowledgementBatch]:
     """Return one batch for each run of consecutive offsets with the same type and reason."""
     batches: list[AcknowledgementBatch] = []
     previous = None
     for offset, outcome in sorted(outcomes.items()):
         if outcome == previous and batches[-1].last_offset + 1 == offset:
-            batches[-1].last_offset = offset
+            # One exception may have ended the blocks of all these records.
+            batches[-1].last_offset, batches[-1].is_own_failure = offset, False
         else:
-            kind, reason = previous = outcome
+            kind, reason, has_failed = previous = outcome
             batches.append(
                 AcknowledgementBatch(first_offset=offset, last_offset=offset, acknowledge_types=[kind], reason=reason)
             )
+            batches[-1].is_own_failure = has_failed
     return batches

@@ -3,7 +3,8 @@
 A runner that forks for each job, such as RQ, ends the child with `os._exit(0)`. Leaving a `with Pool()` block sends
 SIGTERM to the workers, whose last records may still linger. Both would drop records without a word, and Python has no
 hook for either. So this module wraps `os._exit`, and handles SIGTERM in a child of multiprocessing. Both ends are meant
-to be quick, so the flush takes at most five seconds.
+to be quick, so the flush takes at most five seconds. After a failure, the exit code tells the runner. A program that
+ends its own first process with `os._exit(0)` keeps that code.
 """
 
 import os
@@ -11,6 +12,7 @@ import signal
 import sys
 from contextlib import suppress
 from functools import cache
+from pathlib import Path
 from typing import Final
 
 from client.producer.exit_code import LOST_RECORDS_CODE, has_lost_records
@@ -18,6 +20,9 @@ from client.signals import BeforeDefault
 from client.sync.facade import flush_open_clients
 
 _FLUSH_MS: Final = 5000
+_IMPORTING_PROCESS_ID: Final = os.getpid()
+#: PF_FORKNOEXEC, among the flags in Linux's /proc/PID/stat.
+_FORKED_FLAG: Final = 0x40
 
 
 @cache
@@ -29,7 +34,7 @@ def flush_at_abrupt_exits(process_id: int) -> None:
         try:
             if status == 0 and os.getpid() == process_id:
                 _flush()
-                status = LOST_RECORDS_CODE if has_lost_records() else 0
+                status = LOST_RECORDS_CODE if has_lost_records() and _is_forked() else 0
         finally:
             exit_now(status)
 
@@ -52,3 +57,12 @@ def flush_at_abrupt_exits(process_id: int) -> None:
 
 def _flush() -> None:
     flush_open_clients(_FLUSH_MS)
+
+
+def _is_forked() -> bool:
+    if os.getpid() != _IMPORTING_PROCESS_ID:
+        return True
+    # A runner may import the job only in the child.
+    with suppress(OSError):
+        return bool(int(Path("/proc/self/stat").read_bytes().rpartition(b")")[2].split()[6]) & _FORKED_FLAG)
+    return False

@@ -8,23 +8,43 @@ import contextvars
 import inspect
 import threading
 from collections.abc import Callable
+from functools import partial
 from typing import Any, Final
 
 from client.consumer.run.handlers import Steps, UnusableHandler
-from client.consumer.run.worker import worker_of_handler
-from client.sync.loop_thread import ThreadQueue, new_queue
+from client.consumer.run.runs import OptionsT, Runs
+from client.sync.loop_thread import LoopThread, ThreadQueue, new_queue
 from client.threads import Handoff
 
-NOT_BLOCKING: Final = (
+_NOT_BLOCKING: Final = (
     "the handler is an async function or a generator, which a thread cannot run: "
-    "pass a plain function, or use blumfeld.Consumer for an async one"
+    "pass a plain function, or use the asyncio class for an async one"
 )
 
 #: What the handler has raised, or None.
 _Outcome = asyncio.Future[BaseException | None]
 
 
-class HandlerThreads:
+def run_in_threads(
+    runs: Runs[OptionsT], thread: LoopThread, handler: Callable[[Any], object], options: OptionsT
+) -> None:
+    """Like `Runs.run`, for a plain function, in the caller's thread."""
+    with runs.calling(handler, options):
+        if inspect.iscoroutinefunction(handler):
+            raise TypeError(_NOT_BLOCKING)
+        was_closed = runs.member.is_closed
+        try:
+            failure = thread.wait(runs.work(partial(_HandlerThreads, handler), options))
+        except ValueError:
+            # Another thread may have finished closing before the run has ended.
+            if was_closed or not runs.member.is_closed:
+                raise
+            failure = runs.last_failure
+        if failure is not None:
+            raise failure
+
+
+class _HandlerThreads:
     """A `Handler` with one thread for each concurrent call. Create and call it on the consumer's loop."""
 
     is_cancellable = False
@@ -33,17 +53,13 @@ class HandlerThreads:
         self._function = function
         self._decode, self._span = steps
         self._loop = asyncio.get_running_loop()
-        #: The context of the thread that has called `run`.
-        self._context = contextvars.copy_context()
         #: None ends a thread.
-        self._calls: ThreadQueue[tuple[Any, _Outcome] | None] = new_queue()
+        self._calls: ThreadQueue[tuple[Any, contextvars.Context, _Outcome] | None] = new_queue()
         self._outcomes: Handoff[tuple[_Outcome, BaseException | None]] = Handoff(self._loop, self._on_outcome)
         self._thread_count = 0
         self._busy_count = 0
 
     async def call(self, item: Any) -> None:
-        if self._thread_count == 0:
-            self._context.run(worker_of_handler.set, worker_of_handler.get())
         if self._busy_count == self._thread_count:
             try:
                 threading.Thread(target=self._serve, name=f"blumfeld handler {self._thread_count}", daemon=True).start()
@@ -52,7 +68,8 @@ class HandlerThreads:
             self._thread_count += 1
         self._busy_count += 1
         outcome: _Outcome = self._loop.create_future()
-        self._calls.put((item, outcome))
+        # The context has come from the thread that has called `run`.
+        self._calls.put((item, contextvars.copy_context(), outcome))
         if (error := await outcome) is not None:
             raise error
 
@@ -67,7 +84,8 @@ class HandlerThreads:
 
     def _serve(self) -> None:
         while (call := self._calls.get()) is not None:
-            self._outcomes.put((call[1], self._context.copy().run(self._handle, call[0])))
+            item, context, outcome = call
+            self._outcomes.put((outcome, context.run(self._handle, item)))
 
     def _handle(self, item: Any) -> BaseException | None:
         try:
@@ -84,7 +102,7 @@ class HandlerThreads:
             return None
         if inspect.iscoroutine(result):
             result.close()
-        return UnusableHandler(NOT_BLOCKING)
+        return UnusableHandler(_NOT_BLOCKING)
 
     def _call_function(self, item: Any) -> object:
         return self._function(item if self._decode is None else self._decode(item))

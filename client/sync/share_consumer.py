@@ -1,17 +1,20 @@
 """The blocking share consumer. While jobs are quick, the caller's thread takes fetched records without the loop."""
 
 import signal
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import partial
 from typing import Generic
 
 from client.arguments import check_timeout
 from client.config import Setting, merge_settings
+from client.consumer.health import ConsumerHealth
+from client.consumer.run.options import ThreadOptions, takes_options
 from client.serializers import AnyDeserializer, KeyT, ValueT
 from client.share import consumer
-from client.share.record import ShareRecord
+from client.share.record import ShareRecord, keep_alive
 from client.sync.facade import Facade, blocking
+from client.sync.handler_threads import run_in_threads
 from cluster.errors import KafkaError
 
 
@@ -41,7 +44,7 @@ class ShareConsumer(Facade[consumer.ShareConsumer[KeyT, ValueT]], Generic[KeyT, 
         try:
             self._close(lambda inner: inner.close(timeout_ms=timeout_ms))
         finally:
-            self._client._signals.restore()
+            self._client.reader.signals.restore()
 
     def _flush_at_exit(self, timeout_ms: int | None) -> None:
         # Failed acknowledgements are logged where they fail.
@@ -67,12 +70,26 @@ class ShareConsumer(Facade[consumer.ShareConsumer[KeyT, ValueT]], Generic[KeyT, 
         """See `blumfeld.ShareConsumer.stop_on`."""
         self._inner.stop_on(*signals)
 
+    @property
+    def trouble(self) -> KafkaError | None:
+        """See `blumfeld.ShareConsumer.trouble`."""
+        return self._inner.trouble
+
+    def health(self) -> ConsumerHealth:
+        """See `blumfeld.ShareConsumer.health`."""
+        return self._inner.health()
+
+    @takes_options(ThreadOptions)
+    def run(self, handler: Callable[[ShareRecord[KeyT, ValueT]], object], options: ThreadOptions) -> None:
+        """See `blumfeld.ShareConsumer.run`. Each handler runs in a daemon thread, which cannot be cancelled."""
+        run_in_threads(self._inner.runs, self._thread, handler, options)
+
     def poll(self, timeout_ms: int = 1000, *, max_records: int | None = None) -> list[ShareRecord[KeyT, ValueT]]:
         """See `blumfeld.ShareConsumer.poll`."""
         inner = self._inner
         records = self._thread.wait(inner.poll(timeout_ms, max_records=max_records))
         for record in records:
-            record._owner = self
+            keep_alive(record, self)
         return records
 
     def next_record(self) -> ShareRecord[KeyT, ValueT] | None:
@@ -81,13 +98,13 @@ class ShareConsumer(Facade[consumer.ShareConsumer[KeyT, ValueT]], Generic[KeyT, 
         if self._thread.is_stopped:  # in a forked child, `close` stops only the facade
             return None
         try:
-            record = inner._take_fetched() or self._thread.wait(inner.next_record())
+            record = inner.reader.take_fetched() or self._thread.wait(inner.next_record())
         except ValueError:
-            if inner._closed:
+            if inner.reader.is_closed:
                 return None
             raise
         if record is not None:
-            record._owner = self
+            keep_alive(record, self)
         return record
 
     def __iter__(self) -> Iterator[ShareRecord[KeyT, ValueT]]:

@@ -1,4 +1,4 @@
-"""A worker that bills each order. It waits out an outage, gives up bad orders, and serves /health and /metrics."""
+"""A worker that bills each order. It waits out an outage, gives up bad orders, and serves its health and metrics."""
 
 import os
 
@@ -17,4 +17,5 @@ def bill(record: ConsumerRecord[bytes, Order]) -> None:
 settings = load_settings()
 with Consumer(settings.consumer, group_id="billing", value_deserializer=Avro(settings.registry, Order)) as consumer:
     consumer.subscribe("orders")
-    consumer.run(bill, dead_letter_topic="orders.dead", health_listener=os.environ.get("HEALTH", "127.0.0.1:8080"))
+    listener = os.environ.get("HEALTH", "127.0.0.1:8080")
+    consumer.run(bill, dead_letter_topic="orders.dead", stall_ms=10_000, health_listener=listener)

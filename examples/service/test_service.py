@@ -65,5 +65,6 @@ def test_billing_reports_an_outage_and_gives_up_only_the_bad_order(cluster, tmp_
         wait_for(lambda: "the database is down" in httpx.get(f"http://{address}/health").text)
         database.parent.mkdir()
         wait_for(lambda: total(database, "bills") == (2, 1000))
-        health = httpx.get(f"http://{address}/health").raise_for_status().json()
+        wait_for(lambda: httpx.get(f"http://{address}/health").is_success)
+        health = httpx.get(f"http://{address}/health").json()
     assert health["dead_records"] == 1

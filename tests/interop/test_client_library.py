@@ -17,7 +17,7 @@ from client.admin.groups import GroupDescription
 from client.config import Setting
 from client.producer.partitioner import crc32_partitioner, partition_for_key
 from cluster.errors import ErrorCode, KafkaError
-from tests.e2e.client.worker_programs import check_workers
+from tests.e2e.client.worker_programs import check_outcomes, check_workers
 from tests.e2e.harness import running_cluster
 from tests.interop.apache_kafka import running_kafka
 from tests.interop.console import tool
@@ -634,3 +634,8 @@ def test_explicit_acknowledgements_are_committed_across_an_aborted_transaction(b
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
 def test_workers_keep_the_order_of_keys_and_lose_no_record(bootstrap, protocol, tmp_path):
     check_workers(bootstrap, tmp_path, protocol)
+
+
+@pytest.mark.parametrize("kind", [sync.Consumer, sync.ShareConsumer])
+def test_a_worker_with_default_settings_has_the_same_outcomes_in_a_group_and_in_a_queue(bootstrap, kind):
+    check_outcomes(bootstrap, kind)

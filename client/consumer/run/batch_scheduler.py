@@ -14,16 +14,19 @@ from client.consumer.acknowledgements import split_by_partition
 from client.consumer.record_reader import ConsumerRecord
 from client.consumer.run.batches import Batch, Part, Stretch, kept, lane_of
 from client.consumer.run.jobs import Job
-from client.consumer.run.options import Batching, RunOptions
+from client.consumer.run.options import BatchOptions
 from client.consumer.run.outcomes import Failure
 from client.consumer.run.scheduler import AfterFailure, Scheduler
-from client.consumer.run.totals import RunTotals
+from client.consumer.run.status import RunTotals
 
 
 class BatchScheduler(Scheduler):
-    def __init__(self, options: RunOptions, totals: RunTotals, batching: Batching, window_records: int) -> None:
-        super().__init__(options, totals)
-        self._batching = batching
+    def __init__(
+        self, options: BatchOptions, totals: RunTotals, *, letters_max: int | None, window_records: int
+    ) -> None:
+        super().__init__(options, totals, concurrency=1, retries=options.retries, letters_max=letters_max)
+        self._batching = options
+        self._next_number = 0
         self._window_records = window_records
         #: Each partition's stretches, from its oldest unfinished one on.
         self._windows: dict[tuple[str, int], deque[Stretch]] = {}
@@ -41,8 +44,9 @@ class BatchScheduler(Scheduler):
         self._now_ms = 0
 
     def add(self, records: list[ConsumerRecord], unwanted: Sequence[ConsumerRecord], now_ms: int) -> None:
+        """See `RecordScheduler.add`."""
         self._now_ms, left_out = now_ms, {record[:3] for record in unwanted}
-        for run in () if self.is_stopped else split_by_partition(records):
+        for run in split_by_partition(records):
             window = self._windows.setdefault(run[0][:2], deque())
             window.append(stretch := Stretch(run, _end_of(window)))
             self._reserve(stretch.partition, stretch.size_bytes)
@@ -79,14 +83,11 @@ class BatchScheduler(Scheduler):
         self._now_ms = now_ms
         super().on_time(now_ms)
 
-    def start_next(self, now_ms: int) -> Job | None:
+    def start_next(self) -> Job | None:
         while not self.running and self.ready_count:
             if (batch := self._take()).parts:
-                batch.turn = self._next_turn = self._next_turn + 1
-                if batch.attempts:
-                    batch.retried_ms = now_ms
-                else:
-                    batch.started_ms, batch.number = now_ms, batch.turn
+                if not batch.attempts:
+                    batch.number = self._next_number = self._next_number + 1
                 batch.attempts += 1
                 self.running[batch] = None
                 return batch
@@ -122,7 +123,7 @@ class BatchScheduler(Scheduler):
         """Return the records whose lanes are free."""
         free = []
         for record in part.records:
-            if (parked := self._parked.get(lane_of(record, self._options.order))) is None:
+            if (parked := self._parked.get(lane_of(record, self._batching.order))) is None:
                 free.append(record)
             elif parked and parked[-1].stretch is part.stretch:
                 parked[-1].records.append(record)
@@ -166,7 +167,7 @@ class BatchScheduler(Scheduler):
                 window.popleft()
             self._release(stretch.partition, stretch.size_bytes)
 
-    def on_failed(self, job: Job, failure: Failure, now_ms: int, chance: float) -> AfterFailure:
+    def on_failed(self, job: Job, failure: Failure, cause: str, now_ms: int, chance: float) -> AfterFailure:
         assert isinstance(job, Batch)
         is_single = len(job.records) == 1
         if not is_single and (failure is not Failure.OUTAGE or job.is_revoked):
@@ -174,9 +175,9 @@ class BatchScheduler(Scheduler):
             self._count_retry(job)
             self._run_next(job.parts, (len(job.records) + 1) // 2)
             return AfterFailure.SPLIT if kept(job.parts) else AfterFailure.DROP
-        if is_single and job.lane is None and (lane := lane_of(job.records[0], self._options.order)) is not None:
+        if is_single and job.lane is None and (lane := lane_of(job.records[0], self._batching.order)) is not None:
             job.lane, self._parked[lane] = lane, []
-        outcome = super().on_failed(job, failure, now_ms, chance)
+        outcome = super().on_failed(job, failure, cause, now_ms, chance)
         if not is_single and outcome is AfterFailure.RETRY:
             self._blocker = job
         return outcome
@@ -186,7 +187,7 @@ class BatchScheduler(Scheduler):
         assert isinstance(job, Batch)
         self._totals.retried_records += sum(part.stretch.on_retried(part.records) for part in kept(job.parts))
 
-    def _make_ready(self, job: Job, *, is_held: bool) -> None:
+    def _make_ready(self, job: Job) -> None:
         assert isinstance(job, Batch)
         self._due.append(job)
 

@@ -3,13 +3,10 @@
 import inspect
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractContextManager
-from functools import partial
 from types import CoroutineType
 from typing import Any, NamedTuple, Protocol
 
-from client.config import ConsumerConfig
-from client.consumer.decoder import RecordDecoder
-from client.consumer.record_reader import ConsumerRecord
+from client.config import ClientConfig
 
 
 class UnusableHandler(TypeError):
@@ -34,23 +31,17 @@ class Steps(NamedTuple):
     span: Callable[[Any], AbstractContextManager[None]] | None
 
 
-def steps_of(config: ConsumerConfig, decoder: RecordDecoder, *, takes_batches: bool) -> Steps:
+def span_of(
+    config: ClientConfig, group_id: str, *, takes_batches: bool
+) -> Callable[[Any], AbstractContextManager[None]] | None:
     """Raises ConfigError if tracing lacks its package."""
-    span: Callable[[Any], AbstractContextManager[None]] | None = None
-    if config.enable_tracing:
-        # Imported late because it needs an optional package.
-        from client.tracing import Tracing
+    if not config.enable_tracing:
+        return None
+    # Imported late because it needs an optional package.
+    from client.tracing import Tracing
 
-        tracing = Tracing(config, config.group_id)
-        span = tracing.processing_batch if takes_batches else tracing.processing
-    if takes_batches:
-        return Steps(partial(_decode_batch, decoder), span)
-    return Steps(None if decoder.is_identity else decoder.decode, span)
-
-
-def _decode_batch(decoder: RecordDecoder, records: list[ConsumerRecord]) -> list[ConsumerRecord[Any, Any]]:
-    """The handler may change its list."""
-    return records.copy() if decoder.is_identity else list(map(decoder.decode, records))
+    tracing = Tracing(config, group_id)
+    return tracing.processing_batch if takes_batches else tracing.processing
 
 
 class CoroutineHandler:
@@ -65,7 +56,7 @@ class CoroutineHandler:
         if type(result) is not CoroutineType and not inspect.isawaitable(result):
             raise UnusableHandler(
                 f"the handler has returned {type(result).__name__}, which cannot be awaited: "
-                "define it with `async def`, or use blumfeld.sync.Consumer, which runs handlers in threads"
+                "define it with `async def`, or use blumfeld.sync, which runs handlers in threads"
             )
         return result
 

@@ -66,9 +66,13 @@ class HealthPort:
                 health = self._health()
                 status = HTTPStatus.OK if health.trouble is None else HTTPStatus.SERVICE_UNAVAILABLE
                 return status, "application/json", json.dumps(health.to_dict()).encode() + b"\n"
+            case "/live":
+                if (health := self._health()).is_live:
+                    return HTTPStatus.OK, _TEXT, b"live\n"
+                return HTTPStatus.SERVICE_UNAVAILABLE, _TEXT, f"{health.trouble}\n".encode()
             case "/metrics":
                 return HTTPStatus.OK, "text/plain; version=0.0.4; charset=utf-8", render(self._health(), self._group_id)
-        return HTTPStatus.NOT_FOUND, _TEXT, b"use /health or /metrics\n"
+        return HTTPStatus.NOT_FOUND, _TEXT, b"use /health, /live or /metrics\n"
 
     def _accept(self) -> None:
         while not self._is_closed.is_set():

@@ -10,32 +10,13 @@ from client.consumer.record_reader import ConsumerRecord
 class Job:
     """A record, from its poll until it is finished or dropped."""
 
-    __slots__ = (
-        "attempts",
-        "failures",
-        "is_revoked",
-        "item",
-        "lane",
-        "number",
-        "partition",
-        "retried_ms",
-        "size_bytes",
-        "started_ms",
-        "turn",
-    )
-
-    #: When the first attempt has started.
-    started_ms: int
-    #: When the latest retry has started.
-    retried_ms: int
-    #: The place of the latest attempt among the attempts of all jobs.
-    turn: int
+    __slots__ = ("attempts", "failures", "is_revoked", "item", "lane", "number", "partition", "size_bytes")
 
     def __init__(self, item: Any, partition: tuple[str, int], number: int, lane: Hashable, size_bytes: int) -> None:
         #: The handler's argument, not deserialized.
         self.item = item
         self.partition = partition
-        #: Increases in the order of the polls. A batch gets it at its first attempt.
+        #: Lower for an older job. A batch gets it at its first attempt.
         self.number = number
         #: None if the job waits for no other.
         self.lane = lane
@@ -69,14 +50,5 @@ class Failures:
     total: int = 0
     #: Those that use up a retry, because their exception does not say whether the record is bad.
     unexplained: int = 0
-    #: Whether there has ever been such an attempt, also before the retries began again.
-    was_unexplained: bool = False
-    #: Whether the job is retried without a limit, so that no dead letter will show its failures.
-    is_unlimited: bool = False
-    #: When the latest backoff ends.
-    retry_ms: int = 0
-    #: The numbers of recoveries and of handled records at the latest failure.
-    recoveries: int = 0
-    handled_records: int = 0
-    #: Whether the job has failed after the recovery of another one, and others have succeeded between its failures.
-    has_outlasted_recovery: bool = False
+    #: The exception of the latest one, as text.
+    cause: str = ""

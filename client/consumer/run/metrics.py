@@ -32,9 +32,14 @@ class _Snapshot(Collector):
             family = kind(f"blumfeld_worker_{name}", text, labels=["group"])
             family.add_metric([self.group_id], value)
             yield family
+        labels = ["group", "topic", "partition"]
         text = "Offsets from the oldest unfinished record to the end of the partition"
-        lag = GaugeMetricFamily("blumfeld_worker_lag", text, labels=["group", "topic", "partition"])
+        lag = GaugeMetricFamily("blumfeld_worker_lag", text, labels=labels)
+        text = "How long records have been waiting in the partition without progress"
+        stuck = GaugeMetricFamily("blumfeld_worker_stuck_seconds", text, labels=labels)
         for (topic, number), partition in sorted(health.partitions.items()):
             if partition.lag is not None:
                 lag.add_metric([self.group_id, topic, str(number)], partition.lag)
-        yield lag
+            if partition.stuck_ms is not None:
+                stuck.add_metric([self.group_id, topic, str(number)], partition.stuck_ms / 1000)
+        yield from (lag, stuck)

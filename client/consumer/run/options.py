@@ -1,53 +1,43 @@
-"""The arguments of `Consumer.run`, and the settings that contradict it."""
+"""The options of `run` and `run_batches`, with their defaults. The methods get their signatures from these classes."""
 
 import inspect
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Any, Literal, get_args
+from functools import update_wrapper
+from typing import Any, Concatenate, Final, Literal, ParamSpec, TypeVar, get_args
 
 from client.arguments import check_integer, check_name, wrong_type
-from client.config import ConsumerConfig
 from cluster.config.addresses import parse_endpoint
 from cluster.config.values import INT_MAX, ConfigError
 from cluster.ids import Endpoint
 
+P = ParamSpec("P")
+OptionsT = TypeVar("OptionsT")
+OwnerT = TypeVar("OwnerT")
+HandlerT = TypeVar("HandlerT")
+ResultT = TypeVar("ResultT")
+
 #: The records that run one at a time: those with the same key, those of the same partition, or none.
 Order = Literal["key", "partition", "none"]
+#: Each thread may keep a connection to a database, and PostgreSQL accepts 100 from all programs together.
+_THREADS: Final = 8
 
 
-@dataclass(frozen=True, slots=True)
-class Batching:
-    """See `Consumer.run_batches`. The constructor raises TypeError or ValueError."""
+@dataclass(frozen=True, kw_only=True)
+class WorkerOptions:
+    """The options of every worker. `Consumer.run` explains them."""
 
-    max_records: int
-    max_wait_ms: int
+    backoff_ms: int = 100
+    backoff_max_ms: int = 10_000
+    dead_letters_in_a_row: int = 10
+    buffer_bytes: int = 64 * 2**20
+    stall_ms: int = 30_000
+    health_listener: str | None = None
+    handle_signals: bool = True
 
-    def __post_init__(self) -> None:
-        check_integer("max_records", self.max_records, 1, INT_MAX)
-        check_integer("max_wait_ms", self.max_wait_ms, 0, INT_MAX)
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class RunOptions:
-    """See `Consumer.run`. The constructor raises TypeError or ValueError."""
-
-    concurrency: int
-    order: Order
-    retries: int
-    backoff_ms: int
-    backoff_max_ms: int
-    dead_letter_topic: str | None
-    dead_letters_in_a_row: int
-    buffer_bytes: int
-    stall_ms: int
-    health_listener: str | None
-    #: None if the handler takes single records.
-    batching: Batching | None = None
-
-    def __post_init__(self) -> None:
-        check_integer("concurrency", self.concurrency, 1, INT_MAX)
-        check_integer("retries", self.retries, 0)
+    def check(self) -> None:
+        """Raises TypeError or ValueError."""
         check_integer("backoff_max_ms", self.backoff_max_ms, 0, INT_MAX)
         check_integer("backoff_ms", self.backoff_ms, 0, INT_MAX)
         check_integer("buffer_bytes", self.buffer_bytes, 1)
@@ -57,12 +47,83 @@ class RunOptions:
             health_endpoint(self.health_listener)
         if self.backoff_ms > self.backoff_max_ms:
             raise ValueError(f"backoff_ms is {self.backoff_ms}: raise backoff_max_ms from {self.backoff_max_ms} too")
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConcurrentOptions(WorkerOptions):
+    """For a handler of single records. A queue has no other options, because its group's settings take their place."""
+
+    concurrency: int = 100
+
+    def check(self) -> None:
+        super().check()
+        check_integer("concurrency", self.concurrency, 1, INT_MAX)
+
+
+@dataclass(frozen=True, kw_only=True)
+class GroupOptions(WorkerOptions):
+    order: Order = "key"
+    retries: int = 5
+    dead_letter_topic: str | None = None
+
+    def check(self) -> None:
+        super().check()
+        check_integer("retries", self.retries, 0)
         if self.order not in get_args(Order):
             raise ValueError(f'order must be "key", "partition" or "none", not {self.order!r}')
         if self.dead_letter_topic is not None:
             check_name("dead_letter_topic", self.dead_letter_topic)
             if not self.dead_letter_topic:
                 raise ValueError("dead_letter_topic is empty: name a topic, or pass None")
+
+
+@dataclass(frozen=True, kw_only=True)
+class RunOptions(ConcurrentOptions, GroupOptions):
+    pass
+
+
+@dataclass(frozen=True, kw_only=True)
+class BatchOptions(GroupOptions):
+    max_records: int = 500
+    max_wait_ms: int = 100
+
+    def check(self) -> None:
+        super().check()
+        check_integer("max_records", self.max_records, 1, INT_MAX)
+        check_integer("max_wait_ms", self.max_wait_ms, 0, INT_MAX)
+
+
+@dataclass(frozen=True, kw_only=True)
+class ThreadOptions(ConcurrentOptions):
+    concurrency: int = _THREADS
+
+
+@dataclass(frozen=True, kw_only=True)
+class ThreadRunOptions(RunOptions):
+    concurrency: int = _THREADS
+
+
+def takes_options(
+    kind: Callable[P, OptionsT],
+) -> Callable[[Callable[[OwnerT, HandlerT, OptionsT], ResultT]], Callable[Concatenate[OwnerT, HandlerT, P], ResultT]]:
+    """Let a method `(self, handler, options)` take the fields of `kind` as keyword arguments instead."""
+
+    def decorate(method: Callable[..., Any]) -> Any:
+        def call(self: OwnerT, handler: HandlerT, *args: P.args, **given: P.kwargs) -> Any:
+            return method(self, handler, kind(*args, **given))
+
+        async def call_async(self: OwnerT, handler: HandlerT, *args: P.args, **given: P.kwargs) -> Any:
+            return await call(self, handler, *args, **given)
+
+        wrapper: Any = call_async if inspect.iscoroutinefunction(method) else call
+        update_wrapper(wrapper, method)
+        own, fields = inspect.signature(method), inspect.signature(kind).parameters.values()
+        parameters = [*list(own.parameters.values())[:-1], *fields]
+        wrapper.__signature__ = own.replace(parameters=parameters)
+        wrapper.__annotations__ = {each.name: each.annotation for each in parameters[1:]} | {"return": None}
+        return wrapper
+
+    return decorate
 
 
 def health_endpoint(listener: object) -> Endpoint:
@@ -88,19 +149,3 @@ def check_handler(handler: Callable[..., Any]) -> None:
     except ValueError:
         # Some built-in functions have no signature.
         pass
-
-
-def check_settings(config: ConsumerConfig) -> None:
-    """Raise ConfigError for a setting with which `run` could not keep its promises."""
-    if not config.group_id:
-        raise ConfigError("run() needs group.id, for which the offsets are committed")
-    for setting, is_set in (
-        ("acknowledgement.mode=implicit", config.names_implicit_mode),
-        ("enable.auto.commit=false", not config.enable_auto_commit),
-        ("enable.auto.offset.store=false", not config.enable_auto_offset_store),
-    ):
-        if is_set:
-            raise ConfigError(
-                f"run() cannot be used with {setting}: remove that setting, "
-                "because run() commits each record itself, and only after its handler has returned"
-            )

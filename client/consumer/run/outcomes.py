@@ -1,10 +1,11 @@
 """Tells from the exception of a handler or a deserializer whether the record is bad or a dependency is down. No I/O."""
 
+from collections.abc import Sequence
 from enum import Enum, auto
 from typing import Final
 
 from client.consumer.decoder import DeserializationError
-from client.consumer.run.jobs import Job
+from client.consumer.record_reader import ConsumerRecord
 from client.errors import BadRecord, RetryLater
 
 _CAUSES_MAX: Final = 20
@@ -19,16 +20,17 @@ class Failure(Enum):
     UNEXPLAINED = auto()
 
 
-def failure_of(error: BaseException, job: Job) -> Failure:
+def failure_of(error: BaseException, records: Sequence[ConsumerRecord]) -> Failure:
+    """`records` are those that the handler was called for, not deserialized."""
     if isinstance(error, BaseExceptionGroup):
         # A handler's `asyncio.TaskGroup` wraps what its tasks raise.
-        failures = {failure_of(each, job) for each in error.exceptions}
+        failures = {failure_of(each, records) for each in error.exceptions}
         if Failure.OUTAGE in failures:
             return Failure.OUTAGE
         return failures.pop() if len(failures) == 1 else Failure.UNEXPLAINED
     if isinstance(error, RetryLater):
         return Failure.OUTAGE
-    if isinstance(error, DeserializationError) and any(error.record is record for record in job.records):
+    if isinstance(error, DeserializationError) and any(error.record is record for record in records):
         return Failure.UNEXPLAINED if _is_caused_by_io(error) else Failure.BAD_RECORD
     return Failure.BAD_RECORD if isinstance(error, BadRecord) else Failure.UNEXPLAINED
 

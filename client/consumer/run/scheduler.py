@@ -1,21 +1,25 @@
 """Decides which job runs next, and what follows a failure. No I/O: the caller passes in the time.
 
-This module has what single records and batches share: the retries, and the limit of memory. `RecordScheduler` and
-`BatchScheduler` have the queues.
+This module has what all kinds of jobs share: the retries, the limit of dead letters, and the limit of memory. The
+subclasses have the queues.
+
+An exception that does not explain itself may be an outage. So only `dead_letters_in_a_row` such records are given up
+with no success between them, and the others are *held*: they are retried without a limit. The oldest go first, because
+only they let commits advance, and make room for records that may succeed.
 """
 
 from abc import ABC, abstractmethod
-from collections.abc import Collection, Sequence
+from collections.abc import Collection
 from enum import Enum, auto
-from heapq import heappop, heappush
+from heapq import heapify, heappop, heappush, nsmallest
+from itertools import chain
+from operator import attrgetter
 from typing import Final
 
-from client.consumer.record_reader import ConsumerRecord
-from client.consumer.run.dead_letter_limit import DeadLetterLimit
 from client.consumer.run.jobs import Failures, Job
-from client.consumer.run.options import RunOptions
+from client.consumer.run.options import WorkerOptions
 from client.consumer.run.outcomes import Failure
-from client.consumer.run.totals import RunTotals
+from client.consumer.run.status import RunTotals
 from client.network.retry import backoff_ms
 from cluster.ids import TopicPartition
 
@@ -24,34 +28,43 @@ RECORD_OVERHEAD_BYTES: Final = 600
 HEADER_OVERHEAD_BYTES: Final = 150
 #: Retries without a limit are at least so far apart, also with a backoff of 0.
 _UNLIMITED_BACKOFF_MS_MIN: Final = 100
+_NUMBER: Final = attrgetter("number")
 
 
 class AfterFailure(Enum):
     #: The job waits for its next attempt, and its lane waits for the job.
     RETRY = auto()
-    #: The same, but only because of `DeadLetterLimit`.
+    #: The same, but only because of the limit of dead letters.
     HOLD = auto()
     #: The batch has ended, and its halves are the next jobs.
     SPLIT = auto()
-    #: The job has ended, and its record stays unacknowledged for the partition's next owner.
+    #: The job has ended, and its record will be delivered again.
     DROP = auto()
     #: The job has one record, and still counts as running. Call `finish`, after a dead letter or after `stop`.
     GIVE_UP = auto()
 
 
 class Scheduler(ABC):
-    def __init__(self, options: RunOptions, totals: RunTotals) -> None:
+    """With `letters_max` None, no job is held."""
+
+    def __init__(
+        self, options: WorkerOptions, totals: RunTotals, *, concurrency: int, retries: int, letters_max: int | None
+    ) -> None:
         self._options = options
         self._totals = totals
-        self._limit = DeadLetterLimit(options.dead_letters_in_a_row, totals)
-        self._next_turn = 0
-        #: How many jobs have succeeded that were retried without a limit.
-        self._recoveries = 0
-        #: A heap, by the time of the retry. Each entry also says whether the job is held.
-        self._retries: list[tuple[int, int, bool, Job]] = []
-        #: Ordered sets: of at most `concurrency` jobs, and of the jobs that have failed and not ended.
+        self.concurrency = concurrency
+        self._retries_max = retries
+        self._letters_max = letters_max
+        #: A heap, by the time of the retry.
+        self._retries: list[tuple[int, int, Job]] = []
+        #: Ordered sets: of the jobs whose attempt has not ended, and of those that have failed and not ended.
         self.running: dict[Job, None] = {}
         self.failing: dict[Job, None] = {}
+        #: The running jobs whose handlers have returned, and which only wait for their sends.
+        self.sending: set[Job] = set()
+        self.held: set[Job] = set()
+        #: Whether a held job may have become one that can be given up.
+        self._may_release_held = False
         #: The size of the records that are queued or running.
         self.size_bytes = 0
         self._partition_bytes: dict[tuple[str, int], int] = {}
@@ -65,17 +78,13 @@ class Scheduler(ABC):
 
     # The queues.
 
-    @abstractmethod
-    def add(self, records: list[ConsumerRecord], unwanted: Sequence[ConsumerRecord], now_ms: int) -> None:
-        """Queue the records of a poll, which are not deserialized. Acknowledge those that are also in `unwanted`."""
-
     @property
     @abstractmethod
     def ready_count(self) -> int:
         """The number of jobs that wait only for a free slot."""
 
     @abstractmethod
-    def start_next(self, now_ms: int) -> Job | None:
+    def start_next(self) -> Job | None:
         """Return the job to run now, if any. Report its outcome with `on_succeeded`, `on_failed` or `finish`."""
 
     @abstractmethod
@@ -83,8 +92,12 @@ class Scheduler(ABC):
         """End a running job. If it is done, acknowledge its records."""
 
     @abstractmethod
-    def _make_ready(self, job: Job, *, is_held: bool) -> None:
+    def _make_ready(self, job: Job) -> None:
         """The job's retry is due."""
+
+    @abstractmethod
+    def _resume(self, waiting: list[Job]) -> None:
+        """An outage is over, so these jobs need not wait for their retries, and no job is held any longer."""
 
     @abstractmethod
     def _drop(self, partitions: frozenset[tuple[str, int]]) -> None:
@@ -102,63 +115,49 @@ class Scheduler(ABC):
         self.is_stopped = True
         self._drop(frozenset(self._partition_bytes))
 
-    def started_by(self, time_ms: int) -> list[Job]:
-        """Return the jobs that had started by then, and have not ended. Any thread may call it."""
-        return [job for job in self.running.copy() | self.failing.copy() if job.started_ms <= time_ms]
+    @property
+    def has_free_slot(self) -> bool:
+        return len(self.running) - len(self.sending) < self.concurrency
 
-    def is_recovering(self, job: Job, time_ms: int) -> bool:
-        """Whether the job's outage seems over, unless a running retry had started by then. Any thread may call it."""
-        failures = job.failures
-        if failures is None or failures.has_outlasted_recovery or failures.recoveries == self._recoveries:
-            return False
-        return job not in self.running or job.attempts == 1 or job.retried_ms > time_ms
+    def is_running(self, partitions: Collection[TopicPartition]) -> bool:
+        return any(job.is_in(partitions) for job in self.running)
+
+    def oldest_started(self, partition: TopicPartition) -> Job | None:
+        started = (job for job in self.running | self.failing if job.is_in((partition,)))
+        return min(started, key=_NUMBER, default=None)
 
     # Outcomes.
 
-    @property
-    def is_holding(self) -> bool:
-        return self._limit.is_holding
+    def on_sending(self, job: Job) -> None:
+        """The job keeps its lane, and frees its slot. Remove it from `sending` before you report its outcome."""
+        self.sending.add(job)
 
     def on_succeeded(self, job: Job) -> bool:
-        """Return whether `next_due_ms` may have changed."""
+        """Return whether other jobs than the next of its lane may have become ready."""
         self.finish(job, is_done=True)
-        if job.failures is not None and job.failures.is_unlimited:
-            self._recoveries += 1
-        if (self.failing or self._totals.dead_letters_in_a_row) and self._limit.on_success(job):
-            # An attempt that is in flight, or that meets a dependency that is only starting, must not be the last.
-            for each in self.failing:
-                assert each.failures is not None
-                each.failures.total = each.failures.unexplained = 0
-            retries, self._retries = self._retries, []
-            self._resume([entry[-1] for entry in retries])
+        if self._totals.dead_letters_in_a_row:
+            self._totals.dead_letters_in_a_row, self._may_release_held = 0, bool(self.held)
+        if job.failures is not None and job.failures.unexplained > self._retries_max:
+            self._on_outage_ended()
             return True
-        return False
+        return self._may_release_held
 
-    def _resume(self, waiting: list[Job]) -> None:
-        """The outage is over, so the jobs that waited for a retry need not wait any longer."""
-        for job in waiting:
-            self._make_ready(job, is_held=False)
+    def _on_outage_ended(self) -> None:
+        """A held job has succeeded. An attempt that meets a dependency that is only starting must not be the last."""
+        for each in self.failing:
+            assert each.failures is not None
+            each.failures.total = each.failures.unexplained = 0
+        self.held.clear()
+        retries, self._retries = self._retries, []
+        self._resume([entry[-1] for entry in retries])
 
-    def on_failed(self, job: Job, failure: Failure, now_ms: int, chance: float) -> AfterFailure:
+    def on_failed(self, job: Job, failure: Failure, cause: str, now_ms: int, chance: float) -> AfterFailure:
         """`chance` is a random number in [0, 1), for the jitter of the backoff."""
-        options, failures = self._options, job.failures or Failures(recoveries=self._recoveries)
-        job.failures, self.failing[job] = failures, None
+        options, failures = self._options, job.failures or Failures()
+        job.failures, failures.cause, self.failing[job] = failures, cause, None
         failures.total += 1
-        # If nothing has succeeded since the last failure, the outage is back, and its end is a recovery for all jobs.
-        has_outlasted = failures.has_outlasted_recovery or failures.recoveries < self._recoveries
-        failures.has_outlasted_recovery = has_outlasted and failures.handled_records < self._totals.handled_records
-        failures.recoveries, failures.handled_records = self._recoveries, self._totals.handled_records
-        is_held = False
-        if failure is Failure.UNEXPLAINED:
-            failures.unexplained += 1
-            if not failures.was_unexplained:
-                failures.was_unexplained = True
-                self._limit.on_first_failure(job)
-            if failures.unexplained > options.retries and not job.is_revoked:
-                if options.dead_letter_topic is None or self._limit.may_give_up(job, self.running):
-                    return AfterFailure.GIVE_UP
-                is_held = True
-        elif failure is Failure.BAD_RECORD and not job.is_revoked:
+        failures.unexplained += failure is Failure.UNEXPLAINED
+        if not job.is_revoked and self._gives_up(job, failure):
             return AfterFailure.GIVE_UP
         if job.is_revoked or self.is_stopped:
             self.finish(job, is_done=False)
@@ -166,11 +165,45 @@ class Scheduler(ABC):
         del self.running[job]
         self._count_retry(job)
         delay_ms = round(backoff_ms(failures.total, options.backoff_ms, options.backoff_max_ms, chance))
-        failures.is_unlimited = is_held or failure is Failure.OUTAGE
-        least_ms = _UNLIMITED_BACKOFF_MS_MIN if failures.is_unlimited else 0
-        failures.retry_ms = now_ms + max(least_ms, min(delay_ms, options.backoff_max_ms))
-        heappush(self._retries, (failures.retry_ms, job.number, is_held, job))
-        return AfterFailure.HOLD if is_held else AfterFailure.RETRY
+        least_ms = _UNLIMITED_BACKOFF_MS_MIN if job in self.held or failure is Failure.OUTAGE else 0
+        heappush(self._retries, (now_ms + max(least_ms, min(delay_ms, options.backoff_max_ms)), job.number, job))
+        return AfterFailure.HOLD if job in self.held else AfterFailure.RETRY
+
+    def _gives_up(self, job: Job, failure: Failure) -> bool:
+        """Count the job's dead letter, or hold the job if it has no retry left."""
+        assert job.failures is not None
+        if failure is not Failure.UNEXPLAINED or job.failures.unexplained <= self._retries_max:
+            return failure is Failure.BAD_RECORD
+        if self._letters_max is None:
+            return True
+        if job not in self._next_dead_letters():
+            self.held.add(job)
+            return False
+        if job in self.held:
+            # This attempt may have begun before the success that has ended the row.
+            self.held.remove(job)
+            return False
+        self._totals.dead_letters_in_a_row += 1
+        job.failures.unexplained = 0
+        return True
+
+    def _next_dead_letters(self) -> list[Job]:
+        """Return the oldest jobs that may still become dead letters, as many as the limit has room for."""
+        room = (self._letters_max or 0) - self._totals.dead_letters_in_a_row
+        failed = (job for job in self.failing if job.failures is not None and job.failures.unexplained)
+        # A first attempt may still fail, and its record must then not find the limit used up by later ones.
+        return nsmallest(room, chain(failed, (job for job in self.running if job.failures is None)), key=_NUMBER)
+
+    def _release_held(self) -> None:
+        """Give the held jobs for which the limit has room their last attempt now."""
+        self._may_release_held = False
+        if self.held and (released := self.held.intersection(self._next_dead_letters()).difference(self.running)):
+            self.held -= released
+            waiting = [entry[-1] for entry in self._retries if entry[-1] in released]
+            self._retries = [entry for entry in self._retries if entry[-1] not in released]
+            heapify(self._retries)
+            for job in waiting:
+                self._make_ready(job)
 
     def _count_retry(self, job: Job) -> None:
         """Count the job's records as retried, unless they have been counted before."""
@@ -178,17 +211,21 @@ class Scheduler(ABC):
 
     def _forget_failures(self, job: Job) -> None:
         self.failing.pop(job, None)
-        self._limit.on_ended(job)
+        self.held.discard(job)
+        self._may_release_held |= bool(self.held)
 
     @property
     def next_due_ms(self) -> int | None:
         """The time at which to call `on_time`."""
+        if self._may_release_held:
+            return 0
         return self._retries[0][0] if self._retries else None
 
     def on_time(self, now_ms: int) -> None:
+        if self._may_release_held:
+            self._release_held()
         while self._retries and self._retries[0][0] <= now_ms:
-            _, _, is_held, job = heappop(self._retries)
-            self._make_ready(job, is_held=is_held)
+            self._make_ready(heappop(self._retries)[-1])
 
     # Memory.
 
@@ -199,10 +236,6 @@ class Scheduler(ABC):
                 self._refused.add(limit)
                 return False
         return True
-
-    def has_jobs(self, partition: TopicPartition) -> bool:
-        """Any thread may call it."""
-        return partition in self._partition_bytes
 
     def _reserve(self, partition: tuple[str, int], size_bytes: int) -> None:
         self.size_bytes += size_bytes

@@ -10,10 +10,22 @@ import random
 import signal
 import subprocess
 import sys
+import threading
 import time
 import uuid
+from collections import Counter
 
-from client import Consumer, NewTopic, TopicPartition, sync
+from client import (
+    BadRecord,
+    ConfigChange,
+    ConfigResource,
+    Consumer,
+    NewTopic,
+    ResourceType,
+    RetryLater,
+    TopicPartition,
+    sync,
+)
 
 COUNT, KEYS = 3000, 40
 #: The handler always fails for one of these, and the other is not a number.
@@ -109,6 +121,51 @@ def check_workers(bootstrap, directory, protocol):
         reader.assign([dead := TopicPartition(f"{topic}.dead", 0)])
         assert {next(reader).value for _ in range(reader.end_offsets([dead])[dead])} == set(POISON.values())
     return topic
+
+
+def check_outcomes(bootstrap, kind):
+    """One of 50 records is bad, one fails once, and one meets an outage that outlasts a queue's attempts."""
+
+    def handle(record):
+        calls[record.offset] += 1
+        if record.offset == 10:
+            raise BadRecord
+        if record.offset == 20 and calls[20] == 1:
+            raise OSError
+        if record.offset == 30 and calls[30] <= 12:
+            raise RetryLater
+        producer.send(f"{topic}.out", record.value)
+
+    def stop_when_done():
+        for _ in range(900):
+            if (health := consumer.health()).handled_records + health.dead_records == 50:
+                break
+            time.sleep(0.1)
+        seen.append((health.trouble, [each.type for each in admin.list_groups() if each.group_id == topic]))
+        consumer.stop()
+
+    topic, calls, seen, is_queue = uuid.uuid4().hex, Counter(), [], kind is sync.ShareConsumer
+    settings = {"bootstrap.servers": bootstrap}
+    with sync.Admin(settings) as admin, sync.Producer(settings) as producer:
+        for name in (topic, f"{topic}.out", f"{topic}.dead"):
+            admin.create_topic(NewTopic(name=name, partitions=1))
+            admin.wait_for_topic(name)
+        earliest = ConfigChange("share.auto.offset.reset", "earliest")
+        admin.alter_configs(ConfigResource(ResourceType.GROUP, topic), [earliest])
+        for number in range(50):
+            producer.send(topic, str(number))
+        producer.flush()
+        with kind(settings, group_id=topic) as consumer:
+            consumer.subscribe(topic)
+            threading.Thread(target=stop_when_done).start()
+            consumer.run(handle, backoff_max_ms=200, **{} if is_queue else {"dead_letter_topic": f"{topic}.dead"})
+        assert [(trouble, each.lower()) for trouble, (each,) in seen] == [(None, "share" if is_queue else "consumer")]
+        assert calls == Counter([*range(50), 20, *[30] * 12])
+        assert producer.counters.acknowledged == 50 + 49
+        if is_queue:
+            assert [each.lag for each in admin.list_share_group_offsets(topic)] == [0]
+        else:
+            assert [each.offset for each in admin.list_group_offsets(topic).values()] == [50]
 
 
 if __name__ == "__main__":

@@ -89,9 +89,9 @@ def test_the_worker_pool_of_the_manual_runs(cluster, tmp_path):
     finally:
         for each in workers:
             each.terminate()
-    lines = sorted(line.partition(":")[0] for each in workers for line in each.communicate()[0].splitlines())
+    lines = sorted(line for each in workers for line in each.communicate()[0].splitlines())
     assert [each.returncode for each in workers] == [0, 0]
-    assert lines == ["1", "16", "4", *(f"attempt {number} failed" for number in range(1, 6))]
+    assert lines == ["1", "16", "4"]
     output = shell(inspection)
     assert re.search(r"\n__dlq.errors.topic=jobs.*count=5.*threshold.*exception=ValueError: invalid", output)
     assert "sent 1 dead letter of workers" in output

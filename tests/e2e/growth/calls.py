@@ -300,6 +300,21 @@ async def _(site, counted):
             consumer.stop()
 
 
+@_entry("ShareConsumer.run, health")
+async def _(site, counted):
+    unread = set(site.partitions)
+
+    async def handle(job):
+        unread.discard((job.topic, job.partition))
+        if not unread:
+            consumer.health(), consumer.stop()
+
+    with counted:
+        async with ShareConsumer(site.config, group_id=site.new_name()) as consumer:
+            consumer.subscribe(["wide", *site.topics])
+            await consumer.run(handle)
+
+
 #: The methods without an entry, by the reason.
 LEFT_OUT = {
     "it sends one request about one node, partition or feature": (

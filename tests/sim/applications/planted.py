@@ -13,6 +13,7 @@ from client.consumer.fetcher import Fetcher
 from client.consumer.last_records import LastRecords
 from client.consumer.pending_commits import PendingCommits
 from client.consumer.progress import Progress
+from client.consumer.reader import Reader
 from client.consumer.ready_records import ReadyRecords
 from client.consumer.rebalances import Rebalances
 from client.consumer.run import worker as runner
@@ -79,14 +80,17 @@ FAULTS = {
         Fault("a commit covers unreached records", LastRecords.on_commit, "self._has_poll_loop_begun", "False"),
         Fault(
             "closing counts",
-            Consumer._leave_out_last,
-            "if self._progress",
-            "self._ready.in_hand = ()\n        if self._progress",
+            Reader.leave_out_last,
+            "if self.progress",
+            "self.ready.in_hand = ()\n        if self.progress",
         ),
         Fault("unmarked records are committed", Commits._begin_default, "commit_stored", "commit_returned"),
-        Fault("a rewind stays in place", Consumer.rewind, "self._progress.rewind()", "pass"),
+        Fault("a rewind stays in place", Reader.rewind, "self.progress.rewind()", "pass"),
         Fault(
-            "a pause forgets the records in hand", Consumer.pause, "paused = ", "self._ready.in_hand = (); paused = "
+            "a pause forgets the records in hand",
+            Consumer.pause,
+            "paused = ",
+            "self.reader.ready.in_hand = (); paused = ",
         ),
         Fault("a listener is cut short", Rebalances._run_callback, "not is_cancelled", "True"),
         Fault("a deleted topic's records stay ready", Progress.on_topics, "self._forget(recreated)", "pass"),
@@ -105,15 +109,15 @@ FAULTS = {
             "a retry frees its key",
             Scheduler.on_failed,
             "del self.running[job]",
-            "del self.running[job]; job.lane = self._advance(job.lane)",
+            "del self.running[job]; self._reserve(job.partition, job.size_bytes); self._end(job); job.lane = None",
         ),
         Fault("a batch commits its whole poll", Stretch.finish, "accept_before(records[index].offset)", "accept()"),
         Fault("a batch overtakes a failed record", BatchScheduler._take, "if self._parked:", "if False:"),
         Fault("a revocation keeps queued records", Scheduler.revoke, "self._drop(revoked)", "pass"),
         Fault("a failure lets the key continue", runner.Worker._fail, "self._scheduler.stop()", "pass"),
-        Fault("a dropped record is acknowledged", runner.Worker._finish, "is_done and ", ""),
+        Fault("a dropped record is acknowledged", runner.Worker._give_up, "is_done=False", "is_done=True"),
         Fault("a dead letter is not awaited", DeadLetters.write, "send_and_wait", "send"),
-        Fault("a second run skips dropped records", Consumer._work, "self.rewind()", "pass"),
+        Fault("a second run skips dropped records", Reader.hand_over, "self.rewind()", "pass"),
     ],
     "lone_reader": [
         Fault("a poll keeps the loop", Consumer._fill_for, "await self._cluster.background.let_run()", "pass"),

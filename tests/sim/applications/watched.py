@@ -71,7 +71,9 @@ class Service:
     async def step(self):
         consumer = self.consumer
         if self.program == "run":
-            await consumer.run(self.handle, retries=1000, backoff_max_ms=1000, handle_signals=False)
+            await consumer.run(
+                self.handle, retries=1000, backoff_max_ms=1000, stall_ms=_POLL_INTERVAL_MS, handle_signals=False
+            )
         elif self.program == "iterate":
             async for record in consumer:
                 await self.handle(record)

@@ -114,7 +114,7 @@ def test_an_idle_topic_is_healthy_and_a_lost_cluster_is_not(protocol, failure):
         async def work():
             async with consumer:
                 consumer.assign(partitions) if protocol == "assign" else consumer.subscribe("in")
-                await consumer.run(ignore)
+                await consumer.run(ignore, stall_ms=5000)
 
         consumer = member(site, protocol.replace("assign", "classic"))
         task = site.start(work())
@@ -129,8 +129,8 @@ def test_an_idle_topic_is_healthy_and_a_lost_cluster_is_not(protocol, failure):
             site.world.kill(machine, "broker")
         else:
             site.world.network.cut("application", machine.name)
-        await asyncio.sleep(8)
-        for _ in range(500):
+        await asyncio.sleep(17)
+        for _ in range(400):
             health = consumer.health()
             assert health.trouble.code.retriable
             assert health.membership == ("none" if protocol == "assign" else "unknown")

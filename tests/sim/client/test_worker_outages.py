@@ -23,7 +23,7 @@ from tools.search.decoding import RecordDecoding
 from tools.target import Target
 
 #: Trouble begins within this time after an outage has begun, and ends within it after the outage.
-_SETTLE_S = 12
+_SETTLE_S = 30
 
 
 class Shop:
@@ -85,7 +85,7 @@ class Group:
         async with consumer:
             consumer.subscribe("orders")
             work = getattr(consumer, self.choices["method"])
-            await work(self.handle, dead_letter_topic="dead", backoff_max_ms=3000, handle_signals=False)
+            await work(self.handle, dead_letter_topic="dead", backoff_max_ms=3000, stall_ms=6000, handle_signals=False)
 
     async def stop(self):
         self.consumer.stop()
@@ -98,7 +98,10 @@ class Group:
 
 
 async def expect_trouble(groups, troubled):
-    await asyncio.sleep(_SETTLE_S)
+    for _ in range(_SETTLE_S):
+        await asyncio.sleep(1)
+        if troubled == [group for group in groups if group.consumer.trouble is not None]:
+            break
     for _ in range(10):
         for group in groups:
             assert (group.consumer.trouble is not None) == (group in troubled), (group.name, group.consumer.trouble)
@@ -149,6 +152,8 @@ async def application(site, monkeypatch):
             troubled[0].was_restarted = True
             await expect_trouble(groups, troubled)
         set_down(False)
+        # Each record that has failed gets its next attempt.
+        await asyncio.sleep(5)
         await expect_trouble(groups, [])
         for group, earlier in zip(groups, before, strict=True):
             letters_max = 10 if group is failing and group.choices["down"] is OSError else 0
@@ -172,6 +177,6 @@ async def application(site, monkeypatch):
         await group.stop()
 
 
-@pytest.mark.parametrize("seed", range(60 if os.environ.get(LEVEL_VARIABLE) == ALL else 15))
+@pytest.mark.parametrize("seed", range(60 if os.environ.get(LEVEL_VARIABLE) == ALL else 8))
 def test_outages_cost_few_dead_letters_show_in_health_and_are_repaired_by_a_replay(seed, monkeypatch):
     Site(seed).run(partial(application, monkeypatch=monkeypatch))

@@ -29,7 +29,13 @@ def test_the_key_tables_match_the_config_fields() -> None:
         (PRODUCER_KEYS, ProducerConfig),
         (CONSUMER_KEYS, ConsumerConfig),
     ):
-        derived = {"grown_batch_size", "names_implicit_mode", "names_acknowledgement_wait", "names_linger"}
+        derived = {
+            "grown_batch_size",
+            "names_implicit_mode",
+            "names_acknowledgement_wait",
+            "names_protocol",
+            "names_linger",
+        }
         assert {name.replace(".", "_") for name in keys} == {field.name for field in fields(settings)} - derived
 
 

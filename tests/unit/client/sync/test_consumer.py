@@ -171,7 +171,7 @@ def test_an_exception_commits_no_record_that_the_program_was_working_on(fake, st
 
 def test_a_close_from_another_thread_ends_iteration_and_still_commits(fake):
     def close_once_it_waits(consumer):
-        while consumer._client._ready.in_hand:
+        while consumer._client.reader.ready.in_hand:
             time.sleep(0.001)
         consumer.close()
 
@@ -263,7 +263,7 @@ def test_a_pause_or_seek_doubles_no_record_that_another_thread_takes_meanwhile(f
     fake.add_topic(other.topic)
     with sync.Consumer(settings(fake)) as consumer:
         consumer.assign([ORDERS, other])
-        taken, ready = [next(consumer)], consumer._client._ready
+        taken, ready = [next(consumer)], consumer._client.reader.ready
 
         class Contested(deque):
             """The other thread takes a record right after the first look at the records."""

@@ -275,6 +275,15 @@ def test_a_forked_job_that_ends_with_os_exit_sends_its_records_or_fails(fake, fa
     assert stored(fake) == [b"x"] or exit_code
 
 
+@pytest.mark.parametrize("forks", [False, True])
+def test_os_exit_keeps_its_code_unless_the_process_is_a_fork_that_may_have_imported_the_client_itself(fake, forks):
+    fork = "import os\nif child := os.fork(): os._exit(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))"
+    fake.script(PRODUCE, refusal(ErrorCode.TOPIC_AUTHORIZATION_FAILED))
+    program = '(producer := sync.Producer(settings)).send("orders", b"x"), os._exit(0)'
+    done = run(fake, program, fork if forks else "", exit_codes=[FAILED_FLUSH if forks else 0])
+    assert "1 record could not be sent" in done.stderr
+
+
 def test_each_thread_that_flushes_gets_the_failure_of_its_record(fake):
     program = """
         from concurrent.futures import ThreadPoolExecutor

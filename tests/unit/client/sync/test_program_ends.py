@@ -34,7 +34,7 @@ def test_a_send_in_finally_is_flushed_at_the_end_of_the_loop_and_no_task_is_left
 def test_a_poll_raises_the_failure_of_a_background_job_which_then_runs_again(fake, monkeypatch):
     async def main():
         async with Consumer(settings(fake)) as consumer:
-            monkeypatch.setattr(consumer._fetch_loop, "_fetch_ready", lambda _: 1 / 0)
+            monkeypatch.setattr(consumer.reader.fetch_loop, "_fetch_ready", lambda _: 1 / 0)
             consumer.assign([ORDERS])
             with pytest.raises(ZeroDivisionError):
                 await consumer.poll(20_000)

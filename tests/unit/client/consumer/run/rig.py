@@ -4,7 +4,6 @@ import asyncio
 
 from client import Consumer
 from client.config import consumer_config
-from client.consumer.run.options import RunOptions
 from client.network.client import Cluster
 from cluster.records.record import NewRecord, build_batch
 from tests.fakes import virtual_loop
@@ -47,13 +46,6 @@ def new_consumer(fake, kind=Consumer, **more):
     config = consumer_config(given)
     cluster = Cluster(config, auto_create=config.allow_auto_create_topics, clock=LoopClock())
     return kind(given, cluster=cluster, **functions)
-
-
-def run_options(**given):
-    """For the tests of a scheduler alone."""
-    usual = {"concurrency": 1, "order": "key", "retries": 2, "backoff_ms": 100, "backoff_max_ms": 250}
-    limits = {"dead_letters_in_a_row": 10, "buffer_bytes": 10**6, "stall_ms": 30_000}
-    return RunOptions(**usual | limits | {"dead_letter_topic": None, "health_listener": None} | given)
 
 
 def add(fake, keys, value=b"v", partition=0):

@@ -10,12 +10,12 @@ from client import BadRecord, ConfigError, ConsumerRecord, TimestampType, TopicP
 from client.consumer.acknowledgements import Acknowledgements
 from client.consumer.run.batch_scheduler import BatchScheduler
 from client.consumer.run.batches import lane_of
-from client.consumer.run.options import Batching
+from client.consumer.run.options import BatchOptions
 from client.consumer.run.outcomes import Failure
 from client.consumer.run.scheduler import AfterFailure
-from client.consumer.run.totals import RunTotals
+from client.consumer.run.status import RunTotals
 from tests.unit.client.consumer.rig import A, B, committed
-from tests.unit.client.consumer.run.rig import add, new_consumer, run, run_options, until
+from tests.unit.client.consumer.run.rig import add, new_consumer, run, until
 
 PARTITIONS = [TopicPartition("orders", number) for number in range(3)]
 
@@ -91,10 +91,10 @@ class Model:
 
     def __init__(self, rng, order):
         self.rng, self.order, self.now_ms, self.job = rng, order, 0, None
-        self.batching = Batching(rng.choice((1, 4, 30)), rng.choice((0, 300)))
-        options = run_options(order=order, dead_letter_topic="dead", dead_letters_in_a_row=2, retries=1)
+        sizes = {"max_records": rng.choice((1, 4, 30)), "max_wait_ms": rng.choice((0, 300))}
+        self.batching = BatchOptions(order=order, retries=1, backoff_max_ms=250, **sizes)
         self.totals, self.retried = RunTotals(), set()
-        self.scheduler = BatchScheduler(options, self.totals, self.batching, 10_000)
+        self.scheduler = BatchScheduler(self.batching, self.totals, letters_max=2, window_records=10_000)
         self.tickets = Acknowledgements(10_000, None, None, None)
         self.pending, self.ends = [], defaultdict(int)
 
@@ -111,7 +111,7 @@ class Model:
         self.scheduler.add(self.tickets.track_firsts(records), unwanted, self.now_ms)
 
     def start(self):
-        if (job := self.scheduler.start_next(self.now_ms)) is not None:
+        if (job := self.scheduler.start_next()) is not None:
             assert self.job is None
             assert 1 <= len(job.records) <= self.batching.max_records
             self.job, rest = job, self.pending.copy()
@@ -128,7 +128,7 @@ class Model:
     def fail(self):
         if self.job is not None:
             failure = self.rng.choices(list(Failure), (1, 1, 6))[0]
-            outcome = self.scheduler.on_failed(self.job, failure, self.now_ms, 0.5)
+            outcome = self.scheduler.on_failed(self.job, failure, "", self.now_ms, 0.5)
             if is_done := outcome is AfterFailure.GIVE_UP:
                 assert (len(self.job.records), failure is Failure.OUTAGE) == (1, False)
                 self.scheduler.finish(self.job, is_done=True)

@@ -3,6 +3,7 @@
 import asyncio
 import json
 import socket
+import time
 from contextlib import ExitStack, asynccontextmanager, closing
 from http.client import HTTPConnection
 
@@ -50,14 +51,17 @@ def test_the_port_serves_the_snapshot_and_the_metrics_until_the_run_ends():
             assert (status, json.loads(body).keys()) == (200, consumer.health().to_dict().keys())
             add(fake, [b"k"])
             # On a busy machine, `get` may have blocked the loop for so long that this is the first trouble.
-            await until(lambda: "none has succeeded" in str(consumer.trouble))
+            await until(lambda: "is still running" in str(consumer.trouble))
             status, body = get(port, "/health?verbose")
             health = json.loads(body)
-            assert (status, health["healthy"], "none has succeeded" in health["trouble"]) == (503, False, True)
+            assert (status, health["healthy"], "is still running" in health["trouble"]) == (503, False, True)
+            assert get(port, "/live") == (200, "live\n")
             assert [(each["topic"], each["partition"], each["lag"]) for each in health["partitions"]] == [(*A, 1)]
             samples = [each for it in text_string_to_metric_families(get(port, "/metrics")[1]) for each in it.samples]
             assert {each.labels["group"] for each in samples} == {"billing"}
-            assert {each.name.removeprefix("blumfeld_worker_"): each.value for each in samples} == {
+            values = {each.name.removeprefix("blumfeld_worker_"): each.value for each in samples}
+            assert values.pop("stuck_seconds") >= 1
+            assert values == {
                 "healthy": 0,
                 "handled_records_total": 2,
                 "retried_records_total": 0,
@@ -66,6 +70,16 @@ def test_the_port_serves_the_snapshot_and_the_metrics_until_the_run_ends():
             }
         with pytest.raises(ConnectionRefusedError):
             get(port, "/health")
+
+    run(scenario)
+
+
+def test_a_blocked_event_loop_needs_a_restart():
+    async def scenario(fake):
+        async with serving(fake, port := free_ports(1)):
+            while (answer := get(port, "/live"))[0] == 200:
+                time.sleep(0.1)  # noqa: ASYNC251
+            assert (answer[0], "has been blocked" in answer[1], get(port, "/health")[0]) == (503, True, 503)
 
     run(scenario)
 

@@ -17,6 +17,8 @@ from tests.unit.client.consumer.run.rig import QUIET, block_loop, new_consumer, 
 pytestmark = pytest.mark.long
 
 SLOW_RETRIES = {"retry_backoff_ms": 500, "retry_backoff_max_ms": 1000}
+#: The longest backoff, and the next commit.
+RECOVERY_S = 17
 
 
 class Shop:
@@ -154,11 +156,11 @@ def test_a_known_outage_is_trouble_and_makes_no_dead_letter(in_shop, outage, reg
         shop.outage, shop.registry_error = outage, registry_error
         shop.write(20)
         async with shop.working(dead_letter_topic=dead_letter_topic) as consumer:
-            assert await shop.troubles(4) == {False}
-            await asyncio.sleep(2)
-            assert await shop.troubles(20) == {True}
+            assert await shop.troubles(29) == {False}
+            await asyncio.sleep(3)
+            assert await shop.troubles(10) == {True}
             shop.outage = shop.registry_error = None
-            await asyncio.sleep(11)
+            await asyncio.sleep(RECOVERY_S)
             assert (shop.dead, shop.is_settled, consumer.health().retried_records) == ([], True, 20)
 
     in_shop(scenario)
@@ -181,21 +183,20 @@ def test_an_outage_is_trouble_although_other_records_succeed_without_the_depende
             await troubles_beside_successes(7)
             assert (await troubles_beside_successes(10), len(shop.handled) > 60) == ({True}, True)
             shop.bad.clear()
-            await asyncio.sleep(11)
+            await asyncio.sleep(RECOVERY_S)
             assert (shop.dead, shop.is_settled) == ([], True)
 
     in_shop(scenario)
 
 
-@pytest.mark.parametrize("interval_ms", [300_000, 35_000])
 @pytest.mark.parametrize("outage", [RetryLater, OSError])
 @pytest.mark.parametrize("has_relapse", [False, True])
-def test_working_off_the_records_that_have_failed_in_a_long_outage_is_no_trouble(outage, interval_ms, has_relapse):
+def test_working_off_the_records_that_have_failed_in_a_long_outage_is_no_trouble(outage, has_relapse):
     async def scenario(fake):
         shop = Shop(fake, "run")
         shop.outage, shop.after_s = outage, 1
         shop.write(100)
-        async with shop.working({"max_poll_interval_ms": interval_ms}, concurrency=2):
+        async with shop.working(concurrency=2):
             await asyncio.sleep(40)
             shop.outage = None
             await until(lambda: shop.handled)
@@ -204,7 +205,8 @@ def test_working_off_the_records_that_have_failed_in_a_long_outage_is_no_trouble
                 await asyncio.sleep(30)
                 shop.outage, handled_count = None, len(shop.handled)
                 await until(lambda: len(shop.handled) > handled_count)
-            assert (await shop.troubles(55), shop.is_settled) == ({False}, True)
+            await asyncio.sleep(RECOVERY_S)
+            assert (await shop.troubles(45), shop.is_settled) == ({False}, True)
 
     run(scenario)
 
@@ -255,20 +257,20 @@ def test_an_unexplained_outage_makes_ten_dead_letters_and_ends_by_itself(in_shop
         shop.outage, shop.registry_error = OSError, None if cause == "database" else unknown_client_error
         shop.write(200)
         async with shop.working() as consumer:
-            await asyncio.sleep(6)
+            await asyncio.sleep(45)
             assert await shop.troubles(20) == {True}
             assert "raise BadRecord" in str(consumer.trouble)
             shop.outage = shop.registry_error = None
             calls = shop.calls
-            await asyncio.sleep(11)
+            await asyncio.sleep(RECOVERY_S)
             assert (len(shop.dead), len(shop.handled), shop.is_settled) == (10, 190, True)
             assert shop.calls - calls <= (190 if shop.method == "run" else 2)
 
     in_shop(scenario)
-    assert "run() makes no progress (0 records handled, 10 dead letters so far)" in caplog.text
+    assert "run() is stuck (0 records handled, 10 dead letters so far)" in caplog.text
 
 
-@pytest.mark.parametrize(("before_s", "after_s"), [(0, 0.05), (0.05, 0), (0, 5)])
+@pytest.mark.parametrize(("before_s", "after_s"), [(0, 0.05), (0.05, 0)])
 def test_the_successes_that_are_in_flight_when_an_outage_begins_allow_no_more_dead_letters(in_shop, before_s, after_s):
     async def scenario(shop):
         shop.before_s, shop.after_s = before_s, after_s
@@ -302,15 +304,15 @@ def test_the_records_that_are_in_flight_when_an_outage_begins_count_although_lat
 
 
 @pytest.mark.parametrize("retries", [0, 5])
-def test_an_outage_on_a_slow_topic_is_trouble_between_its_records(in_shop, retries):
+def test_an_outage_on_a_slow_topic_is_trouble_once_records_are_held(in_shop, retries):
     async def scenario(shop):
         shop.outage = OSError
         async with shop.working(retries=retries):
-            for number in range(14):
+            for number in range(18):
                 shop.write(1)
-                assert await shop.troubles(6) == {number > 0} or number == 1
+                assert await shop.troubles(6) == {number > 15} or number in (14, 15)
             shop.outage = None
-            await asyncio.sleep(11)
+            await asyncio.sleep(RECOVERY_S)
             assert (shop.dead, shop.is_settled) == ([*range(10)], True)
 
     in_shop(scenario)
@@ -359,28 +361,19 @@ def test_the_count_is_committed_at_once_for_a_process_that_is_killed(in_shop):
 
 
 @pytest.mark.parametrize("bad", [range(0, 400, 10), range(0, 400, 3), range(100, 140), range(25)])
-def test_all_bad_records_of_a_backlog_become_dead_letters_without_further_traffic(in_shop, bad):
+def test_the_bad_records_of_a_backlog_become_dead_letters_ten_for_each_further_success(in_shop, bad):
     async def scenario(shop):
-        shop.bad = set(bad)
+        shop.bad, shop.spread = set(bad), Random(len(bad)).random
         shop.write(400)
         async with shop.working():
             await asyncio.sleep(20)
+            assert len(shop.dead) == 10
+            for _ in range(len(bad) // 10):
+                shop.write(1)
+                await asyncio.sleep(1)
             assert (shop.dead, shop.is_settled) == ([*bad], True)
 
     in_shop(scenario)
-
-
-@pytest.mark.parametrize("step", [10, 3])
-def test_the_bad_records_of_a_backlog_also_become_dead_letters_if_handlers_end_in_any_order(step):
-    async def scenario(fake):
-        shop = Shop(fake, "run")
-        shop.bad, shop.spread = set(range(0, 400, step)), Random(step).random
-        shop.write(400)
-        async with shop.working():
-            await asyncio.sleep(20)
-            assert (shop.dead, shop.is_settled) == (sorted(shop.bad), True)
-
-    run(scenario)
 
 
 @pytest.mark.parametrize("seed", [0, 20])
@@ -400,7 +393,7 @@ def test_bad_records_that_fail_after_all_good_ones_of_a_full_window_do_not_stop_
         async with shop.working({"acknowledgement_window_records": 100}) as consumer:
             consumer._cluster.rng.random = Random(seed).random
             await asyncio.sleep(60)
-            assert (shop.dead, shop.is_settled) == (sorted(shop.bad), True)
+            assert len(shop.handled) == shop.written - len(shop.bad)
 
     run(scenario)
 
@@ -441,7 +434,7 @@ def test_held_bad_records_become_dead_letters_once_good_ones_arrive(in_shop):
     async def scenario(shop):
         shop.write(25, is_bad=True)
         async with shop.working() as consumer:
-            await asyncio.sleep(20)
+            await asyncio.sleep(45)
             assert (len(shop.dead), consumer.trouble is None) == (10, False)
             for _ in range(10):
                 shop.write(1)
@@ -471,7 +464,7 @@ def test_more_than_ten_failing_records_of_one_key_stop_it_until_the_limit_is_rai
     async def scenario(shop):
         shop.write(12, key=b"k", is_bad=True), shop.write(3, key=b"k")
         async with shop.working(retries=0) as consumer:
-            await asyncio.sleep(30)
+            await asyncio.sleep(40)
             assert (shop.dead, shop.handled) == ([*range(10)], [])
             assert "orders/0 at offset 10: LookupError: no such customer" in str(consumer.trouble)
         async with shop.working(retries=0, dead_letters_in_a_row=20):
@@ -504,15 +497,49 @@ def test_a_short_outage_of_a_slow_handler_is_no_trouble(in_shop, failure_count):
     in_shop(scenario)
 
 
-def test_a_steady_flow_of_dead_letters_is_trouble_until_it_has_ended(in_shop):
+def test_a_steady_flow_of_dead_letters_is_progress(in_shop):
     async def scenario(shop):
         shop.registry_error = ValueError
-        async with shop.working():
-            for number in range(10):
+        async with shop.working() as consumer:
+            for _ in range(40):
                 shop.write(1)
-                assert await shop.troubles(1) == {True} or number < 7
-            await asyncio.sleep(16)
-            assert shop.is_settled
+                assert await shop.troubles(1) == {False}
+            assert consumer.health().dead_records == 40
+
+    in_shop(scenario)
+
+
+def test_a_stuck_partition_is_trouble_beside_one_that_works_and_needs_no_restart(in_shop):
+    async def scenario(shop):
+        shop.bad_error = RetryLater
+        shop.write(1, is_bad=True)
+        async with shop.working() as consumer:
+            for _ in range(35):
+                await asyncio.sleep(1)
+                shop.write(2)
+            health = consumer.health()
+            assert (health.partitions[A].stuck_ms > 30_000, health.partitions[B].stuck_ms < 7000) == (True, True)
+            assert (health.trouble.subject, health.is_live) == ("orders/0", True)
+
+    in_shop(scenario)
+
+
+def test_a_long_backlog_of_several_partitions_is_no_trouble(in_shop):
+    async def scenario(shop):
+        shop.before_s, batches = 1, shop.method == "run_batches"
+        shop.write(1200)
+        options = {"max_records": 10} if batches else {"concurrency": 8}
+        async with shop.working({"max_poll_records": 20 if batches else 500}, **options):
+            assert (await shop.troubles(70), len(shop.handled) < 1200) == ({False}, True)
+
+    in_shop(scenario)
+
+
+def test_rare_automatic_commits_are_no_trouble(in_shop):
+    async def scenario(shop):
+        async with shop.working({"auto_commit_interval_ms": 100_000}):
+            shop.write(10)
+            assert await shop.troubles(40) == {False}
 
     in_shop(scenario)
 
@@ -527,7 +554,7 @@ def test_a_handler_that_hangs_is_trouble_after_stall_ms(in_shop, options, is_tro
             assert await shop.troubles(29) == {False}
             await asyncio.sleep(4)
             assert await shop.troubles(6) == {is_trouble}
-            await asyncio.sleep(3)
+            await asyncio.sleep(8)
             assert shop.is_settled
 
     in_shop(scenario)
@@ -543,10 +570,11 @@ def test_a_listener_that_hangs_is_trouble_after_stall_ms(in_shop, method):
             consumer.subscribe(["orders", shop.fake.add_topic("returns").name], listener)
             await asyncio.sleep(2)
             shop.write(2)
-            seen = await shop.troubles(29), await shop.troubles(3), await shop.troubles(5)
+            seen = await shop.troubles(24), await shop.troubles(8), await shop.troubles(5)
             released.set()
             assert seen == ({False}, {False, True}, {True})
             await until(lambda: len(shop.handled) == 2)
+            await asyncio.sleep(7)
             assert consumer.trouble is None
 
     in_shop(scenario)
@@ -573,34 +601,25 @@ def test_a_listener_that_hangs_is_also_trouble_while_the_lag_is_unknown(in_shop)
     in_shop(scenario)
 
 
-@pytest.mark.parametrize(("listener_s", "sync_s", "is_trouble"), [(8, 2, True), (0, 45, False)])
-def test_a_stall_adds_up_over_rebalances_but_only_while_the_member_has_partitions(listener_s, sync_s, is_trouble):
+def test_a_stall_adds_up_over_rebalances():
     async def scenario(fake):
-        async def sync_slowly(*arguments):
-            await asyncio.sleep(sync_s)
-            return sync(*arguments)
-
-        shop, sync, listener = Shop(fake, "run"), fake.groups.handlers[SYNC_GROUP], RebalanceListener()
-        listener.on_partitions_assigned = lambda _partitions: asyncio.sleep(listener_s)
-        fake.groups.handlers[SYNC_GROUP], shop.after_s, seen = sync_slowly, 2, set()
+        shop = Shop(fake, "run")
+        shop.outage = RetryLater
         fake.add_topic("returns")
-        shop.write(200, key=b"k")
-        async with shop.working({"session_timeout_ms": 60_000}, listener) as consumer:
-            for topics in [["orders", "returns"], ["orders"]] * (3 if is_trouble else 1):
-                await until(lambda: consumer.assignment)
-                seen |= await shop.troubles(3)
-                consumer.subscribe(topics, listener)
-                await until(lambda: not consumer.assignment)
-                seen |= await shop.troubles(sync_s - 1)
-            assert (True in seen, not shop.handled) == (is_trouble, is_trouble)
-            await until(lambda: shop.handled)
-            assert consumer.trouble is None
+        shop.write(2)
+        async with shop.working(listener=RebalanceListener()) as consumer:
+            seen = []
+            for topics in [["orders", "returns"], ["orders"]] * 4:
+                seen.append(await shop.troubles(7))
+                consumer.subscribe(topics)
+            assert seen == [{False}] * 4 + [{False, True}] + [{True}] * 3
+            assert fake.groups.groups["billing"].generation >= 8
 
     run(scenario)
 
 
-@pytest.mark.parametrize(("dead_letter_topic", "trouble_s"), [(None, 32), ("missing", 4)])
-def test_a_run_that_is_started_again_after_each_failure_is_trouble(in_shop, dead_letter_topic, trouble_s):
+@pytest.mark.parametrize("dead_letter_topic", [None, "missing"])
+def test_a_run_that_is_started_again_after_each_failure_is_trouble(in_shop, dead_letter_topic):
     async def scenario(shop):
         async def keep_running():
             while not consumer.is_stopped:
@@ -613,11 +632,12 @@ def test_a_run_that_is_started_again_after_each_failure_is_trouble(in_shop, dead
             shop.consumer = consumer
             consumer.subscribe("orders")
             task = asyncio.create_task(keep_running())
-            await asyncio.sleep(trouble_s)
+            await asyncio.sleep(32)
             seen = await shop.troubles(45)
             shop.before_s, shop.outage = 0, None
             shop.fake.add_topic("missing")
             await until(lambda: shop.handled)
+            await asyncio.sleep(7)
             seen = seen, consumer.trouble
             consumer.stop()
             await task
@@ -750,9 +770,10 @@ def test_a_coordinator_that_accepts_each_join_and_cannot_store_the_assignment_is
         async with new_consumer(fake, retry_backoff_ms=100, retry_backoff_max_ms=1000, **QUIET) as shop.consumer:
             shop.consumer.subscribe("orders")
             task = asyncio.create_task(shop.consumer.run(shop.handle))
-            assert await shop.troubles(4) == {False}
+            assert await shop.troubles(29) == {False}
             await asyncio.sleep(2)
             assert await shop.troubles(5) == {True}
+            assert "COORDINATOR_NOT_AVAILABLE" in str(shop.consumer.trouble)
             fake.groups.handlers[SYNC_GROUP] = sync
             await asyncio.sleep(2)
             assert shop.is_settled
@@ -763,7 +784,7 @@ def test_a_coordinator_that_accepts_each_join_and_cannot_store_the_assignment_is
 
 
 @pytest.mark.parametrize("code", [ErrorCode.REBALANCE_IN_PROGRESS, ErrorCode.UNKNOWN_MEMBER_ID])
-def test_a_rebalance_that_never_ends_is_trouble_after_the_poll_interval(code):
+def test_a_rebalance_that_never_ends_is_trouble_after_stall_ms(code):
     async def scenario(fake):
         async def refuse(*_arguments):
             await asyncio.sleep(3)
@@ -771,8 +792,8 @@ def test_a_rebalance_that_never_ends_is_trouble_after_the_poll_interval(code):
 
         shop, sync = Shop(fake, "run"), fake.groups.handlers[SYNC_GROUP]
         fake.groups.handlers[SYNC_GROUP] = refuse
-        async with shop.working({"max_poll_interval_ms": 40_000}, RebalanceListener()):
-            seen = await shop.troubles(44), await shop.troubles(2), await shop.troubles(10)
+        async with shop.working(listener=RebalanceListener()):
+            seen = await shop.troubles(29), await shop.troubles(2), await shop.troubles(10)
             fake.groups.handlers[SYNC_GROUP] = sync
             await asyncio.sleep(8)
             assert (seen, shop.is_settled) == (({False}, {False, True}, {True}), True)

@@ -6,11 +6,11 @@ import pytest
 
 from client import TimestampType, TopicPartition
 from client.consumer.acknowledgements import Ownership, Ticket, TrackedRecord
+from client.consumer.run.options import WorkerOptions
 from client.consumer.run.outcomes import Failure
 from client.consumer.run.record_scheduler import RecordScheduler
 from client.consumer.run.scheduler import RECORD_OVERHEAD_BYTES, AfterFailure
-from client.consumer.run.totals import RunTotals
-from tests.unit.client.consumer.run.rig import run_options
+from client.consumer.run.status import RunTotals
 
 PARTITIONS = [TopicPartition("orders", number) for number in range(3)]
 
@@ -21,13 +21,16 @@ def record(offset, key=None, partition=0, value=b""):
     return made
 
 
-def scheduler_with(concurrency=2, order="key", **more):
-    return RecordScheduler(run_options(concurrency=concurrency, order=order, **more), RunTotals())
+def scheduler_with(concurrency=2, order="key", retries=2, **more):
+    options = WorkerOptions(backoff_max_ms=250, **more)
+    return RecordScheduler(
+        options, RunTotals(), order=order, concurrency=concurrency, retries=retries, letters_max=None
+    )
 
 
 @pytest.mark.parametrize("order", ["key", "partition", "none"])
 @pytest.mark.parametrize("seed", range(8))
-def test_the_oldest_record_that_no_other_blocks_is_the_next_to_run(seed, order):
+def test_the_next_to_run_is_the_oldest_record_of_a_partition_that_no_other_blocks(seed, order):
     rng = Random(seed)
     scheduler, now_ms = scheduler_with(concurrency := rng.choice((1, 3, 50)), order), 0
     pending, running, delayed = [], {}, set()
@@ -43,8 +46,9 @@ def test_the_oldest_record_that_no_other_blocks_is_the_next_to_run(seed, order):
             pending.append(record(offset, rng.choice((None, b"", b"a", b"b", b"c")), rng.randrange(3)))
             scheduler.add(pending[-1:], (), 0)
         elif step == "start":
-            job = scheduler.start_next(now_ms)
-            assert (job and job.item) == next((each for at, each in enumerate(pending) if may_run(at, each)), None)
+            job = scheduler.start_next()
+            runnable = [each for at, each in enumerate(pending) if may_run(at, each)]
+            assert (job and job.item) == next((each for each in runnable if not job or each[:2] == job.partition), None)
             if job:
                 running[job.item] = job
         elif step == "wait":
@@ -55,7 +59,9 @@ def test_the_oldest_record_that_no_other_blocks_is_the_next_to_run(seed, order):
             pending = [each for each in pending if each[:2] != partition or each in running]
         elif running:
             job = running.pop(rng.choice(list(running)))
-            outcome = scheduler.on_failed(job, Failure.UNEXPLAINED, now_ms, rng.random()) if step == "fail" else None
+            outcome = (
+                scheduler.on_failed(job, Failure.UNEXPLAINED, "", now_ms, rng.random()) if step == "fail" else None
+            )
             if outcome is AfterFailure.RETRY:
                 delayed.add(job.item)
                 continue
@@ -66,28 +72,40 @@ def test_the_oldest_record_that_no_other_blocks_is_the_next_to_run(seed, order):
     scheduler.stop()
     for job in running.values():
         scheduler.finish(job, is_done=True)
-    assert (scheduler.size_bytes, scheduler._lanes, scheduler.start_next(now_ms)) == (0, {}, None)
+    assert (scheduler.size_bytes, scheduler._lanes, scheduler.start_next()) == (0, {}, None)
+
+
+def test_partitions_take_turns_and_one_that_was_idle_gets_no_more_than_its_turn():
+    def next_partitions(count):
+        return [scheduler.start_next().item.partition for _ in range(count)]
+
+    scheduler = scheduler_with(concurrency=100)
+    for partition in (0, 1):
+        scheduler.add([record(offset, partition=partition) for offset in range(20)], (), 0)
+    assert next_partitions(10) == [0, 1] * 5
+    scheduler.add([record(offset, partition=2) for offset in range(20)], (), 0)
+    assert next_partitions(9) == [0, 1, 2] * 3
 
 
 def test_the_backoff_doubles_up_to_its_limit_until_the_retries_are_used():
     scheduler, now_ms = scheduler_with(retries=3), 0
     scheduler.add([record(0)], (), 0)
     for delay_ms in (100, 200, 250):
-        assert scheduler.on_failed(scheduler.start_next(now_ms), Failure.UNEXPLAINED, now_ms, 0.5) is AfterFailure.RETRY
+        assert scheduler.on_failed(scheduler.start_next(), Failure.UNEXPLAINED, "", now_ms, 0.5) is AfterFailure.RETRY
         assert scheduler.next_due_ms == now_ms + delay_ms
         scheduler.on_time(now_ms + delay_ms - 1)
-        assert scheduler.start_next(now_ms) is None
+        assert scheduler.start_next() is None
         scheduler.on_time(now_ms := now_ms + delay_ms)
-    assert scheduler.on_failed(scheduler.start_next(now_ms), Failure.UNEXPLAINED, now_ms, 0.5) is AfterFailure.GIVE_UP
+    assert scheduler.on_failed(scheduler.start_next(), Failure.UNEXPLAINED, "", now_ms, 0.5) is AfterFailure.GIVE_UP
 
 
 @pytest.mark.parametrize("retries", [0, 5])
 def test_a_failed_record_of_a_revoked_partition_is_left_to_its_next_owner(retries):
     scheduler = scheduler_with(retries=retries)
     scheduler.add([record(0)], (), 0)
-    job = scheduler.start_next(0)
+    job = scheduler.start_next()
     scheduler.revoke(PARTITIONS)
-    assert scheduler.on_failed(job, Failure.UNEXPLAINED, 0, 0.5) is AfterFailure.DROP
+    assert scheduler.on_failed(job, Failure.UNEXPLAINED, "", 0, 0.5) is AfterFailure.DROP
 
 
 def test_a_partition_with_its_share_of_the_buffer_leaves_room_for_the_others():
@@ -98,6 +116,6 @@ def test_a_partition_with_its_share_of_the_buffer_leaves_room_for_the_others():
     scheduler.add([record(0, partition=1, value=bytes(20_000))], (), 0)
     assert not any(map(scheduler.has_room, PARTITIONS))
     assert not scheduler.has_new_room
-    scheduler.finish(scheduler.start_next(0), is_done=True)
+    scheduler.finish(scheduler.start_next(), is_done=True)
     assert scheduler.has_new_room
     assert list(map(scheduler.has_room, PARTITIONS)) == [True, False, True]

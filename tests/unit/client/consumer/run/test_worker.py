@@ -7,7 +7,7 @@ from contextlib import suppress
 
 import pytest
 
-from client import ConfigError, Consumer, DeserializationError, ErrorCode, KafkaError, RebalanceListener
+from client import ConfigError, DeserializationError, ErrorCode, KafkaError, RebalanceListener
 from cluster.records.batch import unpack_header
 from cluster.records.compression import CompressionType
 from cluster.records.record import NewRecord, build_batch
@@ -190,8 +190,8 @@ def test_a_handler_that_never_ends_is_reported_while_the_member_stays_in_its_gro
         cancelled = []
         async with new_consumer(fake, max_poll_interval_ms=400, acknowledgement_wait_ms=10) as consumer:
             consumer.subscribe("orders")
-            task = asyncio.create_task(consumer.run(handle, concurrency=1))
-            await until(lambda: "at offset 0: the handler has been running" in caplog.text)
+            task = asyncio.create_task(consumer.run(handle, concurrency=1, stall_ms=500))
+            await until(lambda: "the handler is still running for orders/0 at offset 0" in caplog.text)
             assert "at offset 0" in str(consumer.trouble)
             assert (consumer.health().membership, consumer.assignment) == ("stable", {A, B})
             consumer.stop()
@@ -202,15 +202,15 @@ def test_a_handler_that_never_ends_is_reported_while_the_member_stays_in_its_gro
     run(scenario)
 
 
-def test_a_record_that_is_retried_for_longer_than_the_poll_interval_is_trouble():
+def test_a_record_that_is_retried_for_stall_ms_is_trouble():
     async def scenario(fake):
         async def handle(_record):
             raise ConnectionError
 
-        async with assigned(fake, max_poll_interval_ms=50) as consumer:
-            task = asyncio.create_task(consumer.run(handle, retries=10**9, backoff_ms=10_000))
+        async with assigned(fake, **QUIET) as consumer:
+            task = asyncio.create_task(consumer.run(handle, stall_ms=500, retries=10**9, backoff_ms=10_000))
             await until(lambda: consumer.trouble)
-            assert "orders/0 at offset 0: the handler has been retried" in str(consumer.trouble)
+            assert "has failed for orders/0 at offset 0: ConnectionError" in str(consumer.trouble)
             consumer.stop()
             await task
 
@@ -426,7 +426,7 @@ def test_a_consumer_that_nothing_polls_is_not_healthy(cause):
     async def scenario(fake):
         async with new_consumer(fake, max_poll_interval_ms=100) as consumer:
             consumer.subscribe("orders", Hanging())
-            task = asyncio.create_task(consumer.run(ignore) if cause == "listener" else release.wait())
+            task = asyncio.create_task(consumer.poll(10_000) if cause == "listener" else release.wait())
             try:
                 await asyncio.wait_for(until(lambda: "max.poll.interval.ms" in str(consumer.trouble)), 5)
             finally:
@@ -465,24 +465,6 @@ def test_a_waiting_poll_and_a_consumer_with_nothing_to_read_are_healthy():
             assert consumer.trouble is None
             consumer.stop()
             await task
-
-    run(scenario)
-
-
-def test_a_record_that_the_poll_of_a_subclass_leaves_out_is_reported():
-    class Filtering(Consumer):
-        async def poll(self, timeout_ms=0):
-            return [record for record in await super().poll(timeout_ms) if record.offset != 1]
-
-    async def scenario(fake):
-        async with new_consumer(fake, Filtering, max_poll_interval_ms=100) as consumer:
-            consumer.assign([A])
-            task = asyncio.create_task(consumer.run(ignore))
-            try:
-                await asyncio.wait_for(until(lambda: "offset 1 of orders/0 is not ack" in str(consumer.trouble)), 5)
-            finally:
-                consumer.stop()
-                await task
 
     run(scenario)
 

@@ -1,0 +1,69 @@
+"""The records that one call of a handler has sent, with any producer. The worker of `run` waits for them.
+
+The call is known through a context variable, so the tasks that a handler starts count too. The records of a transaction
+do not, because its commit waits for them.
+"""
+
+import asyncio
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from contextvars import ContextVar
+from copy import copy
+from functools import partial
+from typing import Final, Protocol
+
+from cluster.errors import KafkaError
+
+
+class Send(Protocol):
+    """What either producer's `send` returns. Any thread may call these methods."""
+
+    def _watch(self, on_done: Callable[[], None]) -> None:
+        """Let the record not linger. Call `on_done` at least once, in any thread, when it has its result."""
+
+    def _take_error(self) -> KafkaError | None:
+        """Return the error of a record that has failed, unless the program has already got it from a call."""
+
+
+class HandlerSends:
+    """It has no constructor, because one is created for each record."""
+
+    sends: Sequence[Send] = ()
+    #: False once the call has ended. A task that outlives the call then answers for its own sends.
+    is_open = True
+
+    def add(self, send: Send) -> None:
+        vars(self).setdefault("sends", []).append(send)
+
+    async def wait(self) -> None:
+        """Wait until each record is acknowledged or has failed."""
+        loop = asyncio.get_running_loop()
+        results = [loop.create_future() for _ in self.sends]
+        for send, result in zip(self.sends, results, strict=False):
+            send._watch(partial(_complete, result))
+        for result in results:
+            await result
+
+    def take_error(self) -> KafkaError | None:
+        """Return the first error that the handler has not got yet. All errors so far then count as reported."""
+        errors = [error for send in self.sends if (error := send._take_error()) is not None]
+        # The records of a batch share their error, to which the worker adds notes.
+        return copy(errors[0]) if errors else None
+
+
+handler_sends: Final[ContextVar[HandlerSends | None]] = ContextVar("handler_sends", default=None)
+
+
+def running_handler() -> HandlerSends | None:
+    """Return the sends of the handler in which the caller runs, if any."""
+    return sends if (sends := handler_sends.get()) is not None and sends.is_open else None
+
+
+def _complete(result: "asyncio.Future[None]") -> None:
+    def complete() -> None:
+        if not result.done():
+            result.set_result(None)
+
+    # The worker's loop may have ended.
+    with suppress(RuntimeError):
+        result.get_loop().call_soon_threadsafe(complete)

@@ -1,0 +1,153 @@
+"""`ShareConsumer.run`, and the outcomes of a `with job:` block."""
+
+import asyncio
+from collections import Counter
+from contextlib import asynccontextmanager, suppress
+
+import pytest
+
+from client import BadRecord, RetryLater
+from cluster.wire.messages.share_fetch import AcknowledgeType
+from tests.unit.client.share.rig import Queue, in_virtual_time
+
+JOBS = [b"%d" % number for number in range(30)]
+
+
+async def loop_over(consumer, handle):
+    async for job in consumer:
+        with suppress(Exception), job:
+            await handle(job)
+
+
+async def run_with_block(consumer, handle):
+    async def in_block(job):
+        with job:
+            await handle(job)
+
+    await consumer.run(in_block)
+
+
+async def run(consumer, handle, **options):
+    await consumer.run(handle, **options)
+
+
+@asynccontextmanager
+async def working(queue, handle, program=run, settings=(), **options):
+    async with queue.worker(**dict(settings)) as consumer:
+        task = asyncio.create_task(program(consumer, handle, **options))
+        yield consumer
+        consumer.stop()
+        await task
+
+
+@pytest.mark.parametrize("program", [run, run_with_block, loop_over])
+@in_virtual_time
+async def test_a_bad_job_is_rejected_at_once_and_another_failure_uses_up_the_attempts(program):
+    async def handle(job):
+        calls[job.value] += 1
+        if error := {b"3": BadRecord, b"7": KeyError}.get(job.value):
+            raise error
+
+    queue, calls = Queue(JOBS), Counter()
+    async with working(queue, handle, program):
+        await asyncio.sleep(5)
+    assert (calls, queue.given_up(), queue.held()) == (Counter(JOBS + [b"7"] * 4), [2], [0])
+
+
+@pytest.mark.parametrize("undoes", [True, False])
+@pytest.mark.parametrize("program", [run, run_with_block, loop_over])
+@in_virtual_time
+async def test_an_outage_uses_up_no_attempt_and_its_locks_are_renewed_beyond_the_poll_interval(program, undoes):
+    async def handle(job):
+        deliveries.add(job.delivery_count)
+        if is_down:
+            raise RetryLater
+        done.append(job.value)
+
+    queue, done, deliveries, is_down = Queue(JOBS[:12], undoes=undoes), [], set(), True
+    async with working(queue, handle, program, {"max_poll_interval_ms": 15_000}) as consumer:
+        await asyncio.sleep(42)
+        renewals = [each for each in queue.brokers[0].requests if getattr(each, "is_renew_ack", False)]
+        assert len(renewals) == 4
+        (renewal,) = renewals[-1].topics[0].partitions[0].acknowledgement_batches
+        assert (renewal.first_offset, renewal.last_offset, *renewal.acknowledge_types) == (0, 11, AcknowledgeType.RENEW)
+        assert (consumer.trouble is None) == (program is loop_over)
+        is_down = False
+        await asyncio.sleep(13)
+        assert (sorted(done, key=int), deliveries, consumer.trouble) == (JOBS[:12], {1}, None)
+
+
+@pytest.mark.parametrize("program", [run, loop_over])
+@in_virtual_time
+async def test_a_worker_whose_dependency_is_down_takes_few_jobs_and_gives_them_back_at_its_end(program):
+    async def fail(_job):
+        raise RetryLater
+
+    queue = Queue([b""] * 300)
+    async with working(queue, fail, program):
+        await asyncio.sleep(10)
+        assert 10 < queue.held()[0] < 30
+    async with queue.worker() as consumer:
+        assert (await anext(consumer)).delivery_count == 1
+
+
+@in_virtual_time
+async def test_an_unexplained_outage_gives_up_only_ten_jobs():
+    async def handle(job):
+        if is_down:
+            raise OSError
+
+    queue, is_down = Queue(JOBS), True
+    async with working(queue, handle) as consumer:
+        await asyncio.sleep(40)
+        assert (queue.given_up(), "raise BadRecord" in str(consumer.trouble)) == ([10], True)
+        is_down = False
+        await asyncio.sleep(15)
+        health = consumer.health()
+        assert (health.handled_records, health.dead_records, health.trouble) == (20, 10, None)
+
+
+@in_virtual_time
+async def test_a_busy_worker_runs_its_concurrency_and_leaves_the_other_jobs_to_other_workers():
+    async def handle(job):
+        started.append(job.value)
+        await asyncio.sleep(10)
+
+    queue, started = Queue(JOBS), []
+    async with working(queue, handle, concurrency=5) as consumer:
+        await asyncio.sleep(2)
+        assert (len(started), queue.held()) == (5, [5])
+        with pytest.raises(RuntimeError, match="during run"):
+            await consumer.poll()
+    assert (len(started), queue.brokers[0].window.start_offset) == (5, 5)
+
+
+@in_virtual_time
+async def test_closing_waits_for_the_running_handlers():
+    queue = Queue(JOBS)
+    async with working(queue, lambda _job: asyncio.sleep(3), concurrency=2) as consumer:
+        await asyncio.sleep(1)
+        await consumer.close()
+    assert (queue.brokers[0].window.start_offset, consumer.health().is_live) == (2, False)
+
+
+@in_virtual_time
+async def test_a_job_that_cannot_be_decoded_is_rejected_without_a_call():
+    async def handle(job):
+        values.append(job.value)
+
+    queue, values = Queue([b"1", b"two", b"3"]), []
+    async with working(queue, handle, settings={"value_deserializer": int}):
+        await asyncio.sleep(1)
+    assert (values, queue.given_up()) == ([1, 3], [1])
+
+
+@in_virtual_time
+async def test_an_idle_queue_is_healthy_and_one_whose_broker_is_silent_is_not():
+    queue = Queue([], [])
+    async with working(queue, lambda _job: asyncio.sleep(0)) as consumer:
+        await asyncio.sleep(40)
+        assert consumer.trouble is None
+        queue.brokers[1].delay_s = 50
+        await asyncio.sleep(40)
+        assert consumer.trouble.subject == "jobs/1"
