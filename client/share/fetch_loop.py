@@ -102,7 +102,7 @@ class ShareFetchLoop:
         self._postponed = PostponedRecords()
         #: The records that a worker keeps for a retry.
         self.retrying_count = 0
-        #: When records have last arrived, or None if one has been accepted since.
+        #: When new records have last arrived, or None if one has been accepted since.
         self._arrived_ms: int | None = None
         #: When a broker has last responded to a fetch of each assigned partition, or None if none has.
         self.fetched_ms: dict[TopicIdPartition, int | None] = {}
@@ -350,7 +350,9 @@ class ShareFetchLoop:
         records, unusable, error = read_acquired(
             TopicPartition(name, key.partition), part, check_crcs=self._config.check_crcs
         )
-        self._arrived_ms = now_ms = self._cluster.clock.now_ms()
+        now_ms = self._cluster.clock.now_ms()
+        # Brokers deliver retries first, and their failures say nothing about the jobs behind them.
+        self._arrived_ms = now_ms if any(each.delivery_count == 1 for each in part.acquired_records) else None
         session.on_acquired(key, (record.offset for record, _ in records), lock_ms, now_ms)
         for offset, kind in unusable.items():
             session.acknowledge(key, offset, kind)

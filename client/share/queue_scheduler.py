@@ -56,6 +56,8 @@ class QueueScheduler(RecordScheduler):
         self._group_id = group_id
         self._numbers = count()
         self._was_retry = False
+        #: The highest offset of each partition whose job has succeeded.
+        self._succeeded: dict[tuple[str, int], int] = {}
 
     @property
     def ready_count(self) -> int:
@@ -96,6 +98,11 @@ class QueueScheduler(RecordScheduler):
         super().on_sending(job)
         self.has_new_room = True
 
+    def on_succeeded(self, job: Job) -> bool:
+        if job.item.offset > self._succeeded.get(job.partition, -1):
+            self._succeeded[job.partition] = job.item.offset
+        return super().on_succeeded(job)
+
     def on_failed(self, job: Job, failure: Failure, cause: str, now_ms: int, chance: float) -> AfterFailure:
         assert isinstance(job, QueueJob)
         self.has_new_room = True
@@ -107,6 +114,11 @@ class QueueScheduler(RecordScheduler):
             self.finish(job, is_done=False)
             return AfterFailure.DROP
         return super().on_failed(job, failure, cause, now_ms, chance)
+
+    def _gives_up(self, job: Job, failure: Failure) -> bool:
+        """The broker delivers retries together, so only the jobs behind the last success are in a row."""
+        is_before_success = job.item.offset < self._succeeded.get(job.partition, -1)
+        return (failure is Failure.UNEXPLAINED and is_before_success) or super()._gives_up(job, failure)
 
     def _count_retry(self, job: Job) -> None:
         self._totals.retried_records += job.attempts == job.item.delivery_count == 1

@@ -108,6 +108,18 @@ async def test_an_unexplained_outage_gives_up_only_ten_jobs():
 
 
 @in_virtual_time
+async def test_the_bad_jobs_of_a_backlog_are_all_given_up_and_delay_no_other():
+    async def handle(job):
+        if job.offset % 5 == 0:
+            raise LookupError
+
+    queue = Queue([b""] * 200)
+    async with working(queue, handle) as consumer:
+        await asyncio.sleep(2)
+        assert (consumer.health().handled_records, queue.given_up(), queue.held()) == (160, [40], [0])
+
+
+@in_virtual_time
 async def test_a_busy_worker_runs_its_concurrency_and_leaves_the_other_jobs_to_other_workers():
     async def handle(job):
         started.append(job.value)
