@@ -10,8 +10,8 @@ from blumfeld.sync import Admin, Producer, ShareConsumer
 from client.offsets import OffsetAndMetadata
 from cluster.ids import TopicPartition
 from testkit.local.free_ports import free_ports
+from tests.console.lab_commands import command, fill
 from tests.console.pages import button, choose, confirm, dialog, expect, stat, submit
-from tests.console.test_changes import command, fill
 from tests.e2e.commands.consoles import standalone_console
 from tests.e2e.harness import blumfeld, wait_for
 

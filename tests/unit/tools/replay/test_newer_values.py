@@ -8,7 +8,7 @@ from cli.failures import CommandFailed
 from cli.records import run_replay
 from cluster.records.record import NewRecord, build_batch
 from tests.unit.tools.console.scanning import fake_session
-from tests.unit.tools.replay.test_audience import Shop
+from tests.unit.tools.replay.shop import Shop
 from tools.replay.replay import Choice
 
 
