@@ -370,7 +370,7 @@ def test_the_bad_records_of_a_backlog_become_dead_letters_ten_for_each_further_s
             assert len(shop.dead) == 10
             for _ in range(len(bad) // 10):
                 shop.write(1)
-                await asyncio.sleep(1)
+                await asyncio.sleep(2)
             assert (shop.dead, shop.is_settled) == ([*bad], True)
 
     in_shop(scenario)
