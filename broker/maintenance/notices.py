@@ -58,7 +58,7 @@ def descriptor_shortage(broker_id: int) -> Notice:
 
 
 def slow_disk(broker_id: int, speed: DiskSpeed) -> Notice:
-    text = f"within the last 30 s, each sync of broker {broker_id}'s disk took at least {speed.slow_ms:,.0f} ms"
+    text = f"within the last 15 s, each sync of broker {broker_id}'s disk took at least {speed.slow_ms:,.0f} ms"
     if speed.faster_brokers:
         text += ", far longer than on other brokers, so its replicas leave the ISRs unless writes need them"
     else:

@@ -16,7 +16,7 @@ SLOW_MS: Final = 100
 #: Another disk is far faster if its syncs take at most this part of the time.
 FACTOR: Final = 10
 #: A disk counts as slow until it has not been so for this many ticks, so that its replicas do not come and go.
-RECOVERY_TICKS: Final = 30_000 // TICK_MS
+RECOVERY_TICKS: Final = 15_000 // TICK_MS
 
 
 class DiskReport(NamedTuple):

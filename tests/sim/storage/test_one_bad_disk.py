@@ -106,7 +106,7 @@ def test_a_bad_disk_leaves_within_three_seconds_and_returns_once(delay_s, value)
         assert any("each sync of broker 2's disk took at least" in each for each in health.problems())
         # The disk is well for a while, and then slow again.
         epochs = [each.partition_epoch for each in states(site)]
-        for phase_delay_s, phase_s in ((0, 20), (0.2, 10), (0, 25)):
+        for phase_delay_s, phase_s in ((0, 10), (0.2, 10), (0, 12)):
             health_of(site, 2).delay_s = phase_delay_s
             await asyncio.sleep(phase_s)
         assert [each.partition_epoch for each in states(site)] == epochs
