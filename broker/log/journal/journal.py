@@ -138,8 +138,12 @@ class Journal:
         positions = [self._covered[path] for path in paths if path in self._covered]
         return self._checkpoint_beyond(max(positions)) if positions else None
 
-    def require_released(self, paths: Iterable[str]) -> None:
-        """Raise WouldBlock with the job of `release`, unless that needs no wait."""
+    def require_released(self, paths: Sequence[str]) -> None:
+        """Raise WouldBlock with the job of `release`, unless that needs no wait. The next call raises its error."""
+        latest = self._checkpoint
+        if latest is not None and latest.done() and any(path in self._covered for path in paths):
+            self._checkpoint = None
+            latest.finish()
         if (job := self.release(paths)) is not None:
             if not job.done():
                 raise WouldBlock(job)

@@ -1,7 +1,11 @@
 """What the journal has synced survives a crash at any disk call, and a replay brings back nothing that was removed."""
 
+import asyncio
+import errno
 import random
+import threading
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -12,6 +16,7 @@ from broker.log import names
 from broker.log.catalog.entry import NOT_SYNCED, SyncState
 from broker.log.checkpoints import parse_meta_properties
 from broker.log.config import LogConfig
+from broker.log.files import waiting
 from broker.log.journal.journal import SIZE_BYTES_MIN, Journal
 from broker.log.journal.rounds import (
     PAGE_BYTES,
@@ -26,6 +31,7 @@ from broker.log.log_dir import open_log_dir
 from broker.log.syncs import SyncFailed
 from cluster.ids import TopicPartition, Uuid
 from cluster.records.batch import stamp
+from cluster.seams import WouldBlock, wait_ignoring_failure
 from node.salvage.recovery import reset_node
 from node.salvage.stray_log import open_stray
 from tests.sim.simulator.disk import Medium, SimDisk
@@ -325,6 +331,36 @@ def test_a_failed_sync_of_a_covered_file_is_never_retried_and_frees_no_round():
             log.truncate_to(2)
     free(machine.directory.files.journal)
     assert len(read_values(restart_without_unsynced_data(machine))) == 3
+
+
+def test_a_truncation_gets_the_error_of_its_checkpoint_and_succeeds_later(tmp_path, monkeypatch):
+    """A caller that blocks would otherwise start checkpoints for ever, while nothing can close a descriptor."""
+
+    async def scenario():
+        broker = Broker(tmp_path)
+        broker.directory.create_journal(ID, 0)
+        write_catalog(broker.directory)
+        append(broker.log, b"diverged")
+        sync(broker.directory, broker.log)
+        release = partial(broker.directory.files.journal.require_released, broker.log.segment_paths())
+        with monkeypatch.context() as patch:
+            patch.setattr(broker.directory.disk, "open", fail_later)
+            with pytest.raises(WouldBlock) as blocked:
+                release()
+            may_fail.set()
+            await wait_ignoring_failure(blocked.value.job)
+            may_fail.clear()
+            with pytest.raises(OSError, match="Too many open files"):
+                release()
+        assert waiting(partial(broker.log.truncate_to, 0)) == 0
+        broker.stop()
+
+    def fail_later(path):
+        may_fail.wait(5)
+        raise OSError(errno.EMFILE, "Too many open files")
+
+    may_fail = threading.Event()
+    asyncio.run(scenario())
 
 
 def test_the_space_of_a_journal_is_reused():
