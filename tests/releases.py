@@ -11,7 +11,7 @@ FORMATS = dict(
     enumerate(
         (
             *("66422b8", "a4c0d31", "e3d6442", "9b8756b", "8479bed", "7c1be59"),
-            *("7130bec7", "f6b735bd", "73d47057", "f2b0ca7b", "a23feafb", "9f5c78b3"),
+            *("7130bec7", "f6b735bd", "73d47057", "f2b0ca7b", "a23feafb", "9f5c78b3", "464a09a1"),
         ),
         start=1,
     )

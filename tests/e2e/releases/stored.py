@@ -1,5 +1,6 @@
 """Starts and reads the clusters that earlier releases have written."""
 
+import re
 import shutil
 from contextlib import contextmanager
 from pathlib import Path
@@ -18,12 +19,13 @@ READERS = (
 
 @contextmanager
 def stored_cluster(name, scratch):
-    """Run a copy of the one-node cluster stored in the directory `name`, on free ports."""
+    """Run a copy of the cluster stored in the directory `name`, on free ports."""
     directory = scratch / "moved"
     shutil.copytree(Path(__file__).parent / name / "lab", directory)
-    port = free_ports(1)
-    for file in (directory / "cluster.json", directory / "node-1" / "server.properties"):
-        file.write_text(file.read_text().replace("26092", str(port)).replace("26192", str(port + 100)))
+    node_files = list(directory.glob("node-*/server.properties"))
+    shift = free_ports(len(node_files)) - 26092
+    for file in (directory / "cluster.json", *node_files):
+        file.write_text(re.sub(r"\b26[01]9[23]\b", lambda port: str(int(port[0]) + shift), file.read_text()))
     started = blumfeld("up", "--dir", str(directory), "--detach", check=False)
     try:
         assert started.returncode == 0, started.stderr

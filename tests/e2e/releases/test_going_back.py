@@ -43,6 +43,8 @@ SETTINGS = copies.SETTINGS | {
     "blumfeld.remote.upload.max.lag.ms": "2000",
     "blumfeld.remote.copied.topics": "users",
     "group.initial.rebalance.delay.ms": "0",
+    # The step before a rollback in docs/upgrading.md.
+    "log.retention.hours": "-1",
     # The Streams member sends a heartbeat only once for each release.
     "group.streams.session.timeout.ms": "900000",
     "group.streams.max.session.timeout.ms": "900000",
@@ -58,11 +60,8 @@ registry_process.start_registry(cluster.load(pathlib.Path(sys.argv[1])), int(sys
 """
 #: These answers change with the load and its readers, or name leaders.
 UNCOMPARED = ("topic list", "group list", "topic elect", "topic give-up", "cluster balance", "cluster give-up")
-#: The rows of `group config` that no group here has set, and whose defaults differ between the releases.
-CHANGED_DEFAULTS = re.compile(
-    r"blumfeld\.share\.retry\.delay\.ms .*|share\.isolation\.level .*"
-    r"|errors\.deadletterqueue\.topic\.name(?! dlq\.jobs).*"
-)
+#: The default of this row of `group config` differs between the releases.
+CHANGED_GROUP_DEFAULT = "errors.deadletterqueue.copy.record.enable"
 #: A Box.Lid as JSON. No other message of its file has this field.
 LID = {"lid": "red"}
 
@@ -70,7 +69,8 @@ LID = {"lid": "red"}
 class Lab(copies.Lab):
     """Nodes and `run` use the release on PYTHONPATH, or else this checkout. `ask` always uses this checkout."""
 
-    uncompared = copies.Lab.uncompared | {"leader", "isr", "coordinator"}
+    #: Only this release flushes by default, and `guarantee` says so.
+    uncompared = copies.Lab.uncompared | {"leader", "isr", "coordinator", "flush", "guarantee"}
 
     def run(self, line):
         words = shlex.split(line.replace("{schema}", str(self.schema)))
@@ -79,10 +79,9 @@ class Lab(copies.Lab):
 
     def answers(self):
         found = {line: answer for line, answer in super().answers().items() if not line.startswith(UNCOMPARED)}
-        for line in [each for each in found if each.startswith("group config")]:
-            code, rows = found[line]
-            found[line] = code, [each for each in rows if not CHANGED_DEFAULTS.fullmatch(each)]
-        return found
+        code, rows = found["group config unborn"]
+        found["group config unborn"] = code, [each for each in rows if not each.startswith(CHANGED_GROUP_DEFAULT)]
+        return {line: answer for line, answer in found.items() if not line.startswith("flush.messages of")}
 
     def send(self, topic, value):
         with Producer(bootstrap_servers=self.cluster.bootstrap) as producer:
@@ -359,7 +358,7 @@ def test_a_cluster_goes_back_after_it_has_given_up_another_history(tmp_path, mon
 
 def test_the_last_release_continues_and_switches_a_mirror(tmp_path, monkeypatch, last_release):
     with one_node(tmp_path / "source") as source, one_node(tmp_path / "copy") as copy:
-        # The registries differ, so the mirror notes its search in the ledger. The last release has no such item.
+        # The registries differ, so the mirror notes its search in the ledger.
         for name, lab in ("theirs", source), ("ours", copy):
             lab.schema.write_text(json.dumps({"type": "record", "name": name, "fields": []}))
             lab.run(f"schema register {name}-value {{schema}}")

@@ -1,12 +1,14 @@
 """A cluster of the last release is upgraded node by node under load, with unchanged files, and goes back."""
 
+import hashlib
 import os
 import re
 from pathlib import Path
 
 import pytest
 
-from blumfeld.sync import Admin
+from blumfeld.sync import Admin, Producer
+from broker.log import names
 from testkit.local.cluster import secure
 from tests.e2e.harness import Load, blumfeld, wait_for, write_in_a_transaction
 from tests.e2e.replication.served_nodes import served_nodes
@@ -102,3 +104,41 @@ def test_controllers_can_be_upgraded_after_the_brokers(tmp_path_factory, tmp_pat
             restart(1)
         load.check()
         assert "differently" not in logs()
+
+
+def test_the_last_release_refuses_a_crashed_directory_until_this_one_has_stopped_cleanly(tmp_path_factory, tmp_path):
+    def start(environment=None):
+        nodes.start(1, "broker,controller", nodes.voters(1), "blumfeld.disk.reserve.bytes=0", environment=environment)
+
+    def read():
+        blumfeld("cluster", "status", "--wait", "--timeout", "60s", "-b", bootstrap)
+        return blumfeld("consume", "orders", "--until", "end", "-b", bootstrap).stdout.split()
+
+    def files_of_the_broker():
+        """The node's controller starts before its broker is refused."""
+        paths = (each for each in data.rglob("*") if {"__cluster_metadata", "node.lock"}.isdisjoint(each.parts))
+        return {path: path.is_file() and hashlib.sha256(path.read_bytes()).digest() for path in paths}
+
+    earlier = os.environ | {"PYTHONPATH": str(extract(LAST_RELEASE, tmp_path_factory.mktemp("release")))}
+    with served_nodes(tmp_path) as nodes:
+        data, bootstrap = tmp_path / "1", nodes.client_address(1)
+        start()
+        creation = ("topic", "create", "orders", "-p", "1", "-b", bootstrap)
+        wait_for(lambda: blumfeld(*creation, check=False).returncode == 0 or None, "a broker", 60)
+        with Producer(bootstrap_servers=bootstrap) as producer:
+            producer.send_and_wait("orders", "acknowledged")
+        nodes.kill(1)
+        crashed = files_of_the_broker()
+        assert data / names.JOURNAL in crashed
+
+        start(earlier)
+        assert nodes.processes[1].wait(60) != 0
+        assert "before a downgrade, start this node with" in nodes.log(1).partition(OLD_CODE_MARK)[2]
+        assert files_of_the_broker() == crashed
+
+        start()
+        assert read() == ["acknowledged"]
+        nodes.stop(1)
+        start(earlier)
+        assert read() == ["acknowledged"]
+        assert nodes.log(1).count(OLD_CODE_MARK) == 2
