@@ -76,7 +76,7 @@ class ReplicaDefaults:
         expected = min(controller_count, SAFE_REPLICA_COUNT) if self._has_broker else SAFE_REPLICA_COUNT
         wait_ms = BROKERS_WAIT_MS if controller_count > 1 else LONE_CONTROLLER_WAIT_MS
         return (
-            len(image.brokers) < expected
+            image.current_broker_count < expected
             and now_ms < self._started_ms + wait_ms
             and any(each.replication_factor == -1 and not each.assignments for each in command.topics)
         )

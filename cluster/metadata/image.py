@@ -244,14 +244,19 @@ class MetadataImage:
 
     @property
     def default_replica_count(self) -> int:
-        """The replication factor of a new topic if nobody has chosen one. Brokers that are down count too."""
-        count = sum(not self._is_replaced(each) for each in self.brokers.values())
-        return min(max(count, 1), SAFE_REPLICA_COUNT)
+        """The replication factor of a new topic if nobody has chosen one."""
+        return min(max(self.current_broker_count, 1), SAFE_REPLICA_COUNT)
+
+    @property
+    def current_broker_count(self) -> int:
+        """The number of brokers, including those that are down but not replaced."""
+        return sum(not self._is_replaced(each) for each in self.brokers.values())
 
     def _is_replaced(self, broker: BrokerImage) -> bool:
         """Return whether a broker with another id has taken the place of this one, which is then not merely down.
 
-        That broker has its address, or it is the only one in service and this one had no volume.
+        That broker has its address. Or this one had no volume, and that broker is the only one in service and shares no
+        partition with it.
         """
         if not broker.fenced:
             return False
@@ -260,7 +265,11 @@ class MetadataImage:
             return True
         in_service = [each for each in self.brokers.values() if not each.fenced]
         is_ephemeral = broker.setup is not None and broker.setup.is_ephemeral
-        return is_ephemeral and len(in_service) == 1 and in_service[0].broker_epoch > broker.broker_epoch
+        if not (is_ephemeral and len(in_service) == 1 and in_service[0].broker_epoch > broker.broker_epoch):
+            return False
+        both = {broker.broker_id, in_service[0].broker_id}
+        partitions = (each for topic in self.topics.values() for each in topic.partitions)
+        return not any(both.issubset(each.replicas) and both.isdisjoint(each.adding_replicas) for each in partitions)
 
     def cluster_value(self, key: str) -> str:
         """Return a value of the cluster-wide dynamic config, or an empty string."""

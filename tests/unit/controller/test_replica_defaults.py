@@ -96,3 +96,35 @@ def test_a_broker_that_is_down_counts_as_a_replica_unless_it_was_replaced(
         for number in (1, 2, 3)
     }
     assert defaults().replication_factor(MetadataImage(brokers=brokers)) == expected
+
+
+def three_containers_of_which_one_serves(topics):
+    brokers = [
+        replace(
+            broker_image(number, fenced=number < 3),
+            broker_epoch=number,
+            node_endpoint=Endpoint(f"host-{number}", 9092),
+            setup=BrokerSetup(is_ephemeral=True),
+        )
+        for number in (1, 2, 3)
+    ]
+    return cluster_image(topics, brokers=brokers)
+
+
+@pytest.mark.parametrize(
+    ("partition", "expected"),
+    [
+        (partition_image(3, replicas=(1, 2, 3), isr=(3,)), 3),
+        (partition_image(3, replicas=(3,)), 1),
+        (replace(partition_image(-1, replicas=(1, 2, 3), isr=()), adding_replicas=(2, 3)), 1),
+    ],
+    ids=["one-cluster", "successors", "unfinished-move"],
+)
+def test_a_broker_without_a_volume_is_not_replaced_by_one_that_has_replicated_with_it(partition, expected):
+    assert defaults().replication_factor(three_containers_of_which_one_serves({"t": [partition]})) == expected
+
+
+def test_a_topic_waits_for_new_brokers_without_volumes_that_have_registered_but_do_not_serve_yet():
+    rules = defaults(has_broker=True)
+    rules.on_starting(0)
+    assert rules.must_wait(three_containers_of_which_one_serves({}), DEFAULT_TOPIC, 3, 1)
