@@ -198,8 +198,6 @@ class LeaderSession:
         #: `_is_holding_records`: new records are being held back until that acknowledgement.
         self._awaits_acknowledgement = False
         self._is_holding_records = False
-        #: Whether the frame being built has records that the follower acknowledges only after a sync.
-        self._needs_sync = False
 
     def receive(self, frame: Buffer, now_ms: int) -> None:
         """Handle a received frame. Raises FrameError if the follower violates the protocol or has stopped reading."""
@@ -414,7 +412,7 @@ class LeaderSession:
         `wake` is called if more may be due. Raises OSError if a log cannot be read.
         """
         limits = self._limits
-        self._is_holding_records = self._needs_sync = False
+        self._is_holding_records = False
         rows: list[LeaderRow] = []
         payload: list[Payload] = []
         remaining_bytes = limits.frame_bytes
@@ -441,9 +439,7 @@ class LeaderSession:
         if self._queue:
             self._wake()
         if payload:
-            self._awaits_acknowledgement = (
-                limits.frame_bytes - remaining_bytes < SMALL_FRAME_BYTES and not self._needs_sync
-            )
+            self._awaits_acknowledgement = limits.frame_bytes - remaining_bytes < SMALL_FRAME_BYTES
         payload.insert(0, self._header(rows))
         in_memory = [piece for piece in payload if isinstance(piece, bytes)]
         return b"".join(in_memory) if len(in_memory) == len(payload) else payload
@@ -516,7 +512,6 @@ class LeaderSession:
                 payload.append(result.data)
                 subscription.sent(result.next_offset, size, now_ms)
                 self._in_flight_bytes += size
-                self._needs_sync |= partition.config.group_commit
                 for throttle in throttles:
                     throttle.use(size, now_ms)
             if subscription.next_offset >= log.log_end_offset:

@@ -34,10 +34,13 @@ async def count_calls(work):
 
 
 @pytest.mark.skipif(not HAS_C_MESSAGES, reason="the limits are those of the default build")
-@pytest.mark.parametrize(("clients", "leader_max", "follower_max"), [(1, 180, 38), (20, 118, 14)])
-def test_the_calls_for_a_produce_request(clients, leader_max, follower_max):
+@pytest.mark.parametrize(
+    ("flush_messages", "clients", "leader_max", "follower_max"),
+    [(10**9, 1, 180, 38), (10**9, 20, 118, 14), (1, 1, 220, 80), (1, 20, 128, 23)],
+)
+def test_the_calls_for_a_produce_request(flush_messages, clients, leader_max, follower_max):
     async def story(cluster):
-        await cluster.create(remote_storage_enable="false", segment_bytes=2**30)
+        await cluster.create(remote_storage_enable="false", segment_bytes=2**30, flush_messages=flush_messages)
         producers = [cluster.client(Producer, linger_ms=0) for _ in range(clients)]
 
         async def write(producer, count):
