@@ -1,5 +1,6 @@
 """Flushes and closes the producer of a tool, which must end soon, or which reports failed records itself."""
 
+import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
@@ -26,7 +27,7 @@ async def closing_soon(producer: Producer) -> AsyncIterator[Producer]:
 async def flush_quietly(producer: Producer[Any, Any]) -> None:
     """Flush without raising failed records, also inside an `except` clause. The caller must check `counters`."""
     await producer._flush_within(None)
-    producer._sender.failures.take()
+    producer._sender.failures.take(asyncio.current_task())
 
 
 async def close_quietly(producer: Producer[Any, Any], timeout_ms: int | None = None) -> None:
