@@ -64,7 +64,8 @@ def test_a_held_record_that_is_acquired_again(violations, monkeypatch):
     window = window_of()
     acquire(window, "a", 2)
     monkeypatch.setattr(DeliveryWindow, "_is_acquirable", lambda self, offsets: True)
-    assert acquire(window, "b", 2) == [(0, 1, 2)]
+    (acquired,), _ = window.acquire("b", 0, 1, 0)
+    assert (acquired.first_offset, acquired.last_offset, acquired.delivery_count) == (0, 1, 2)
     assert violations == ["a queue's offsets 0 to 1 are acquired in the state ACQUIRED"]
 
 

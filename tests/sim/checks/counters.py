@@ -10,6 +10,7 @@ from functools import partial
 from types import CellType, FunctionType, MethodType
 from typing import Any, Final
 
+from broker.share.window import _COMPLETE
 from controller.history import store
 
 #: Class -> counter name -> a function that returns the counter's error.
@@ -47,6 +48,14 @@ LEAKS: Final[dict[str, dict[str, Callable[[Any], int]]]] = {
         "size_bytes": lambda it: it.size_bytes - sum(each.size for each in it._cached.values()),
         "_load_bytes": lambda it: it._load_bytes,
         "_load_count": lambda it: it._load_count,
+    },
+    "DeliveryWindow": {
+        "complete_count": lambda it: (
+            it.complete_count - sum(each.size for each in it._ranges if each.state in _COMPLETE)
+        )
+    },
+    "OffsetRequests": {
+        "_empty_offset_count": lambda it: it._empty_offset_count - sum(each.offset_count for each in it._empty)
     },
     "OffsetStore": {
         "count": lambda it: it.count - sum(len(each) for topics in it._groups.values() for each in topics.values())

@@ -129,7 +129,7 @@ def test_a_leader_rolls_few_logs_at_a_time_for_a_full_follower(monkeypatch):
     monkeypatch.setattr(log_maintenance, "ROLLS_MAX", 1)
 
     async def story(site):
-        await site.admin.create_topic(NewTopic(name=KEY.topic, partitions=9, replication_factor=3))
+        await site.admin.create_topic(NewTopic(name=KEY.topic, partitions=9, configs={"retention.ms": "604800000"}))
         async with site.client(Producer) as producer:
             for number in range(9):
                 await producer.send(KEY.topic, 2 * VALUE, partition=number)

@@ -81,14 +81,14 @@ async def problems(lab):
     return " | ".join((await check_health(lab.admin, 9000)).problems())
 
 
-def restored(objects, **options):
+def restored(objects, settings=(), **options):
     found = []
 
     async def story(lab):
         await restore(lab, **options)
         found.append(await contents(lab))
 
-    TieredCluster(SETTINGS, seed=7, objects=dict(objects)).run(story)
+    TieredCluster(SETTINGS | dict(settings), seed=7, objects=dict(objects)).run(story)
     return found[0]
 
 
@@ -232,10 +232,10 @@ def test_late_or_unfinished_puts_and_a_replaced_config_are_no_other_history(numb
 
 
 def test_a_restore_keeps_what_the_brokers_files_had_set():
-    files = {"log.flush.interval.messages": "1", "message.max.bytes": "5000000"}
+    files = {"log.flush.interval.messages": "5", "message.max.bytes": "5000000"}
     (old := TieredCluster(SETTINGS | files)).run(begin)
-    config, _ = restored(old.store.objects)[1][T0]
-    assert (config["flush.messages"], config["max.message.bytes"]) == ("1", "5000000")
+    config, _ = restored(old.store.objects, {"log.flush.interval.messages": "1000"})[1][T0]
+    assert (config["flush.messages"], config["max.message.bytes"]) == ("5", "5000000")
 
 
 async def meet_another_history(lab):
@@ -294,7 +294,7 @@ def test_a_restore_leaves_out_the_steps_that_an_earlier_release_has_saved_as_con
         await begin(lab)
 
     with monkeypatch.context() as patch:
-        patch.setattr(exports, "without_state", dict)
+        patch.setattr(exports, "_portable", dict)
         (old := TieredCluster(SETTINGS)).run(with_a_step)
     TieredCluster(SETTINGS, seed=7, objects=old.store.objects).run(story)
 

@@ -453,7 +453,7 @@ def test_a_new_cluster_gets_topics_offsets_and_schemas_without_downloading_or_ch
         await lab.admin.delete_topics(["t"])
         await asyncio.sleep(3)
 
-    TieredCluster(seed=3, objects=objects).run(story)
+    TieredCluster({"log.retention.hours": "168"}, seed=3, objects=objects).run(story)
     assert {name: objects.get(name) for name in before} == before
 
 

@@ -20,7 +20,7 @@ class Member(OffsetsRig):
     """The only member of a group. `start` begins a new process, and returns how many partitions that reads."""
 
     def __init__(self, fails_over, instance_id=None):
-        super().__init__(GroupConfig(initial_rebalance_delay_ms=0))
+        super().__init__(GroupConfig(initial_rebalance_delay_ms=0, offsets_retention_ms=7 * DAY_MS))
         self.fails_over, self.instance_id, self.version = fails_over, instance_id, 9
         self.ids = map(str, count())
 
