@@ -8,6 +8,7 @@ from cli.options import Target
 from cli.output import as_json, table
 from cli.terminal import echo, shell_word
 from client.admin.users import ScramCredentialInfo
+from client.config import client_config
 from cluster.diagnostics.printable import one_line
 from cluster.errors import KafkaError
 from cluster.security.scram import ScramMechanism
@@ -58,10 +59,11 @@ async def list_users(target: Target, style: str) -> None:
 async def delete(target: Target, names: Sequence[str]) -> None:
     errors = []
     async with open_admin(target) as admin:
+        own_mechanism = client_config(target.config()).sasl_mechanism
         for name, infos in (await admin.describe_user_scram_credentials(names)).items():
             if isinstance(infos, KafkaError):
                 errors.append(infos)
-            elif (error := await users.delete_user(admin, name, infos)) is not None:
+            elif (error := await users.delete_user(admin, name, infos, own_mechanism)) is not None:
                 errors.append(error)
             else:
                 echo(f"deleted user {one_line(name)}")

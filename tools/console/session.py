@@ -90,6 +90,10 @@ class Session:
         return Admin(cluster=self._cluster)
 
     @property
+    def sasl_mechanism(self) -> str:
+        return self._cluster.config.sasl_mechanism
+
+    @property
     def topic_admin(self) -> TopicAdmin:
         return TopicAdmin(cluster=self._cluster)
 

@@ -49,9 +49,8 @@ async def change_password(session: Session, arguments: Arguments) -> dict[str, A
 async def delete(session: Session, arguments: Arguments) -> dict[str, Any]:
     name = arguments.text("name")
     with needing("Describe and Alter", "delete users"):
-        if (
-            error := await users.delete_user(session.admin, name, await _credentials_to_change(session, name))
-        ) is not None:
+        credentials = await _credentials_to_change(session, name)
+        if (error := await users.delete_user(session.admin, name, credentials, session.sasl_mechanism)) is not None:
             raise error
     return {"has_acls": await users.has_acls(session.admin, name)}
 

@@ -33,8 +33,11 @@ async def set_password(admin: Admin, name: str, password: str, credentials: Iter
             raise error
 
 
-async def delete_user(admin: Admin, name: str, credentials: Iterable[ScramCredentialInfo]) -> KafkaError | None:
-    for each in credentials:
+async def delete_user(
+    admin: Admin, name: str, credentials: Iterable[ScramCredentialInfo], own_mechanism: str
+) -> KafkaError | None:
+    """A user that deletes itself is disconnected with the credential of `own_mechanism`, so that one goes last."""
+    for each in sorted(credentials, key=lambda each: each.mechanism.sasl_name == own_mechanism):
         if (error := (await admin.alter_user_scram_credentials(deleted=[(name, each.mechanism)]))[name]) is not None:
             return error
     return None

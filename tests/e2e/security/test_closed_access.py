@@ -32,7 +32,7 @@ with grpc.insecure_channel(sys.argv[2], [("grpc.enable_http_proxy", 0)]) as chan
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
     listeners = {"PLAINTEXT": "PLAINTEXT", "LOGIN": "SASL_PLAINTEXT"}
-    settings = {"sasl.enabled.mechanisms": MECHANISM.sasl_name}
+    settings = {"sasl.enabled.mechanisms": ",".join(each.sasl_name for each in ScramMechanism)}
     with secured_cluster(tmp_path_factory.mktemp("closed"), listeners, settings, nodes=1) as cluster:
         yield cluster
 
@@ -55,6 +55,16 @@ def test_deleting_a_user_closes_its_connections_and_a_new_password_closes_none(c
         blumfeld("user", "delete", "bob", "-b", cluster.bootstrap)
         assert bob.closes()
         assert ann.ask(MetadataRequest(topics=[]), 9).brokers
+
+
+@pytest.mark.parametrize("mechanism", ScramMechanism)
+def test_a_user_that_deletes_itself_keeps_no_credential(cluster, mechanism):
+    blumfeld("user", "create", "carol", "--password", "secret", "-b", cluster.bootstrap)
+    login = {"mechanism": mechanism.sasl_name, "username": "carol", "password": "secret"}
+    options = ["-Xsecurity.protocol=SASL_PLAINTEXT", *(f"-Xsasl.{key}={value}" for key, value in login.items())]
+    # The broker may close the connection before it responds.
+    blumfeld("user", "delete", "carol", "-b", f"{HOST}:{cluster.ports('LOGIN')[0]}", *options, check=False)
+    assert "carol" not in blumfeld("user", "list", "-b", cluster.bootstrap).stdout
 
 
 @pytest.mark.skipif(sys.platform != "linux" or os.geteuid() != 0, reason="only root on Linux can be another account")
