@@ -1,8 +1,9 @@
 """The failed sends that a program has not seen through a result or a callback. `flush` and `close` raise them.
 
 A failure is raised to its sender, which is a thread or a task. A program may also send in some threads and flush in
-another, so the first `flush` of any other caller raises it too, unless the sender is flushing at that time.
-The failures of a handler of `run` concern only that handler.
+another. So unless the sender is flushing, the next `flush` raises the failure too, and so does every `flush` that is
+then in progress, because any of them may belong to the sender's parent. The failures of a handler of `run` concern only
+that handler.
 """
 
 import os
@@ -82,8 +83,7 @@ class UnseenFailures:
         self._flushing.add(caller)
         try:
             yield
-            if (handler := running_handler()) is not None and (error := handler.take_error()) is not None:
-                raise error
+            self._raise_to_handler()
             self.raise_any(sys.exception(), caller, is_last_call=False)
         finally:
             self._flushing.discard(caller)
@@ -96,11 +96,13 @@ class UnseenFailures:
             total = None if caller is None else self._untold.get(caller)
             if forgets and total is not None:
                 del self._untold[caller]
-            for sender in [each for each in self._unraised if each is caller or each not in self._flushing]:
+            flushing = self._flushing.copy()
+            for sender in [each for each in self._unraised if each is caller or each not in flushing]:
                 tally = self._unraised.pop(sender) if forgets else self._unraised[sender]
                 total = tally.plus(total)
-                if forgets and sender is not caller and sender is not None:
-                    self._untold[sender] = tally.plus(self._untold.get(sender))
+                if forgets and (sender is not caller or sender is None):
+                    for other in (flushing | {sender}) - {caller, None}:
+                        self._untold[other] = tally.plus(self._untold.get(other))
         if total is None:
             return None
         first, record_count = total
@@ -118,6 +120,8 @@ class UnseenFailures:
         """
         if isinstance(other, SystemExit) and other.code in (None, 0):
             other = None
+        if other is None and is_last_call:
+            self._raise_to_handler()
         if (error := self.take(caller, forgets=other is None or is_last_call)) is None:
             return
         if threading.current_thread() is (main := threading.main_thread()) and not main.is_alive():
@@ -136,6 +140,10 @@ class UnseenFailures:
         if (error := self.take(forgets=False)) is not None:
             note_lost_records()
         return error
+
+    def _raise_to_handler(self) -> None:
+        if (handler := running_handler()) is not None and (error := handler.take_error(self)) is not None:
+            raise error
 
     def _count_oldest(self) -> None:
         error, indexes, seen, senders = self._kept.popleft()

@@ -28,25 +28,27 @@ class Send(Protocol):
 class HandlerSends:
     """It has no constructor, because one is created for each record."""
 
-    sends: Sequence[Send] = ()
+    #: Each with an object that stands for its producer.
+    sends: Sequence[tuple[Send, object]] = ()
     #: False once the call has ended. A task that outlives the call then answers for its own sends.
     is_open = True
 
-    def add(self, send: Send) -> None:
-        vars(self).setdefault("sends", []).append(send)
+    def add(self, send: Send, producer: object) -> None:
+        vars(self).setdefault("sends", []).append((send, producer))
 
     async def wait(self) -> None:
         """Wait until each record is acknowledged or has failed."""
         loop = asyncio.get_running_loop()
         results = [loop.create_future() for _ in self.sends]
-        for send, result in zip(self.sends, results, strict=False):
+        for (send, _), result in zip(self.sends, results, strict=False):
             send._watch(partial(_complete, result))
         for result in results:
             await result
 
-    def take_error(self) -> KafkaError | None:
-        """Return the first error that the handler has not got yet. All errors so far then count as reported."""
-        errors = [error for send in self.sends if (error := send._take_error()) is not None]
+    def take_error(self, producer: object = None) -> KafkaError | None:
+        """Return the first unreported error of one producer, or of all. Their other errors then count as reported."""
+        sends = [send for send, owner in self.sends if producer is None or owner is producer]
+        errors = [error for send in sends if (error := send._take_error()) is not None]
         # The records of a batch share their error, to which the worker adds notes.
         return copy(errors[0]) if errors else None
 

@@ -158,7 +158,7 @@ class Producer(Generic[SentKeyT, SentValueT]):
             delivery, needs_turn = admitted, sender.needs_turn
         if (handler := handler_sends.get()) is not None and handler.is_open and self._transactions is None:
             delivery._set_sender(handler)
-            handler.add(delivery)
+            handler.add(delivery, sender.failures)
         elif not delivery._set_sender(task := asyncio.current_task(sender.loop)):
             sender.on_sender_late(delivery, task)
         if needs_turn or now_ms not in sender.without_turn_ms:
@@ -197,9 +197,10 @@ class Producer(Generic[SentKeyT, SentValueT]):
         `timeout_ms`. Without it, max.block.ms and delivery.timeout.ms limit the wait.
 
         Raises ClientError if records have failed whose results the program has not read, and which have no callback.
-        Each task or thread gets the failures of its own records, once. Unless it is flushing at that time, the first
-        other caller gets them too. While the program handles another exception, `flush` raises that one again, with a
-        note, and leaves the failures to the next `flush` or `close`. In a transaction, `commit` raises instead.
+        Each task or thread gets the failures of its own records, once. Unless it is flushing at that time, the next
+        caller gets them too, as do all callers that are then flushing. While the program handles another exception,
+        `flush` raises that one again, with a note, and leaves the failures to the next `flush` or `close`. In a
+        transaction, `commit` raises instead.
         """
         with self._sender.failures.flushing(asyncio.current_task()):
             await self._flush_within(timeout_ms)

@@ -106,6 +106,8 @@ class ShareFetchLoop:
         self._arrived_ms: int | None = None
         #: When a broker has last responded to a fetch of each assigned partition, or None if none has.
         self.fetched_ms: dict[TopicIdPartition, int | None] = {}
+        #: The partitions that have had no leader, or a failed request, since that response.
+        self.failed_partitions: set[TopicIdPartition] = set()
         #: Why the last fetch has failed, if it has.
         self.fetch_error: KafkaError | None = None
         #: The most records that a waiting `poll` wants, or 0 if none is waiting.
@@ -124,10 +126,12 @@ class ShareFetchLoop:
         """Distribute the partitions among their leaders. Call this again when the metadata changes."""
         by_leader: dict[int, list[TopicIdPartition]] = {}
         self.fetched_ms = {key: self.fetched_ms.get(key) for key in sorted(assignment)}
+        self.failed_partitions.intersection_update(assignment)
         for key in sorted(assignment):
             name = self._cluster.metadata.topic_name(key.topic_id)
             leader = None if name is None else self._cluster.metadata.leader(TopicPartition(name, key.partition))
             if leader is None:
+                self.failed_partitions.add(key)
                 self._cluster.request_refresh()
             else:
                 by_leader.setdefault(leader.node_id, []).append(key)
@@ -336,6 +340,7 @@ class ShareFetchLoop:
                 elif part.acquired_records:
                     self._add_records(broker, key, part, response.acquisition_lock_timeout_ms)
         answered = (self.fetched_ms.keys() & broker.partitions) - failed
+        self.failed_partitions = (self.failed_partitions | failed) - answered
         self.fetched_ms = self.fetched_ms | dict.fromkeys(answered, self._cluster.clock.now_ms())
         broker.is_acknowledging = False
         self._on_change()
@@ -493,6 +498,7 @@ class ShareFetchLoop:
             self._cluster.problems.warn(("share session", broker.node_id), f"{text}: {error}")
         self._end_session(broker, error)
         broker.session = ShareSession(self._config, self._member_id)
+        self.failed_partitions.update(broker.partitions)
         self._on_fetch_error(error)
         self._on_change()
 

@@ -19,7 +19,7 @@ from client.consumer.run.status import RunTotals
 from client.replay_headers import is_for_other_group
 from client.share.buffer import Buffered
 from client.share.fetch_loop import ShareFetchLoop
-from client.share.record import is_settled, release_after_own_failure
+from client.share.record import is_settled, raise_block_error, release_after_own_failure
 
 #: Kafka's default, because only Blumfeld's brokers tell a group's limit.
 _DELIVERY_LIMIT: Final = 5
@@ -42,6 +42,9 @@ class QueueJob(Job):
     def is_gone(self) -> bool:
         """Whether the handler has acknowledged the job itself, or its lock is lost."""
         return self.held.session.is_lost or is_settled(self.held.record)
+
+    def check_result(self) -> None:
+        raise_block_error(self.held.record)
 
 
 class QueueScheduler(RecordScheduler):

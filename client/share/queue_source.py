@@ -100,7 +100,8 @@ class QueueSource:
         # Without a recent response, nobody knows whether jobs are waiting. A busy worker does not ask.
         recent_ms = self._clock.now_ms() - 2 * reader.config.fetch_max_wait_ms - GRACE_MS
         for key, at_ms in fetched_ms.items():
-            is_unknown = scheduler.wants_records and (at_ms is None or at_ms < recent_ms)
+            is_silent = scheduler.wants_records and (at_ms is None or at_ms < recent_ms)
+            is_unknown = is_silent or key in self._fetch_loop.failed_partitions
             if (partition := reader.partition_of(key)) is not None:
                 standings[partition] = Standing(None, is_unknown)
         for job in sorted(scheduler.running | scheduler.failing, key=lambda each: -each.number):

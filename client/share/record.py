@@ -42,8 +42,9 @@ class ShareRecord(Generic[KeyT, ValueT]):
     delivery_count: int
     #: The blocking consumer, which would close and release this record if the program kept only the record.
     _owner: object = None
-    #: Whether a worker acts on the outcome, so that a `with` block has no effect.
+    #: Whether a worker acts on the outcome, so that a `with` block only notes its exception.
     _has_worker = False
+    _block_error: BaseException | None = None
     #: Whether the record's own block or handler has raised.
     _has_failed = False
     #: How often this delivery was postponed.
@@ -100,8 +101,8 @@ class ShareRecord(Generic[KeyT, ValueT]):
         self, exc_type: type[BaseException] | None, exc: BaseException | None, traceback: TracebackType | None
     ) -> None:
         if self._has_worker:
-            return
-        if exc is None:
+            self._block_error = exc
+        elif exc is None:
             self.accept()
         else:
             self._has_failed = True
@@ -134,9 +135,16 @@ def has_failed(record: ShareRecord[Any, Any]) -> bool:
     return record._has_failed
 
 
+def raise_block_error(record: ShareRecord[Any, Any]) -> None:
+    """Raise the exception that has ended a handler's last `with` block, unless the handler has settled the record."""
+    error, record._block_error = record._block_error, None
+    if error is not None and not is_settled(record):
+        raise error
+
+
 def for_handler(decoder: RecordDecoder, record: ShareRecord[Any, Any]) -> ShareRecord[Any, Any]:
     """Deserialize the record for an attempt of a worker. Raises what `decoder` raises."""
-    record._has_worker = True
+    record._has_worker, record._block_error = True, None
     if not decoder.is_identity:
         decoded = decoder.decode(record.record)
         vars(record).update(key=decoded.key, value=decoded.value)

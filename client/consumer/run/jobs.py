@@ -39,6 +39,9 @@ class Job:
         place = f"{first.topic}/{first.partition} at offset {first.offset}"
         return f"the batch of {len(others) + 1} records from {place}" if others else place
 
+    def check_result(self) -> None:
+        """Raise if the attempt has failed, although the handler has returned."""
+
     def is_in(self, partitions: Collection[tuple[str, int]]) -> bool:
         return self.partition in partitions
 

@@ -1,7 +1,8 @@
 """What all runs of one consumer have done, and whether they are healthy. No I/O.
 
 Health has one rule: a partition is stuck if records are waiting, and its position has not moved for `stall_ms`. The
-cause does not matter, and is only text. Neither a rebalance nor a new run starts that time again.
+cause does not matter, and is only text. Neither a rebalance nor a new run starts that time again, unless
+the partition is then away from this member for `stall_ms`.
 """
 
 from collections.abc import Callable, Mapping
@@ -44,9 +45,11 @@ class RunStatus:
 
     def __init__(self) -> None:
         self.totals = RunTotals()
-        #: The last known position of every partition so far, and since when records have been waiting there.
+        #: The last known position of each recent partition, and since when records have been waiting there.
         self._history: dict[TopicPartition | None, tuple[int | None, int | None]] = {}
-        #: Those times for the partitions of the last check. It is replaced, and never changed.
+        #: When a check has first missed each of those partitions that the member no longer has.
+        self._away_ms: dict[TopicPartition | None, int] = {}
+        #: The times of waiting for the partitions of the last check. It is replaced, and never changed.
         self._since_ms: dict[TopicPartition | None, int] = {}
         #: The partition that was stuck longest at the last check, if any.
         self.stall: KafkaError | None = None
@@ -63,6 +66,7 @@ class RunStatus:
     def on_checked(
         self, now_ms: int, stall_ms: int, standings: Standings, explain: Callable[[TopicPartition | None], str]
     ) -> None:
+        self._forget_former(now_ms, stall_ms, standings)
         waiting = {}
         for partition, (position, is_waiting) in standings.items():
             before, since_ms = self._history.get(partition, (None, None))
@@ -77,6 +81,12 @@ class RunStatus:
             subject = "" if oldest is None else f"{oldest.topic}/{oldest.partition}"
             stall = timed_out(subject, f"no progress for {stuck_ms // 1000} s: {explain(oldest)}", "")
         self._since_ms, self.stall, self._blocked_ms, self.end = waiting, stall, now_ms + CHECK_MS + stall_ms, None
+
+    def _forget_former(self, now_ms: int, stall_ms: int, standings: Standings) -> None:
+        self._away_ms = {each: self._away_ms.get(each, now_ms) for each in self._history if each not in standings}
+        for partition, away_ms in self._away_ms.items():
+            if now_ms - away_ms >= stall_ms:
+                del self._history[partition]
 
     def on_ended(self, failure: BaseException | None) -> None:
         """A `run` in a background task or thread may end without the program's knowledge."""

@@ -160,6 +160,7 @@ class Worker:
             handler_sends.set(sent := HandlerSends())
             try:
                 await call(job.item)
+                job.check_result()
             except GeneratorExit:
                 raise
             except BaseException as error:

@@ -25,7 +25,7 @@ MAX_POLL_MS = 60_000
 class Member:
     """A membership with a manual clock and metadata that contains topic `a`."""
 
-    def __init__(self, *, instance: str | None = None, regex: str | None = None) -> None:
+    def __init__(self, *, instance: str | None = None, regex: str | None = None, own_session_ms: int = 0) -> None:
         self.now_ms = 1000
         self.it = ConsumerProtocolMembership(
             MembershipSettings(
@@ -38,6 +38,7 @@ class Member:
                 remote_assignor="uniform",
                 rack="r1",
                 retry_backoff_ms=100,
+                own_session_timeout_ms=own_session_ms,
             ),
             "me",
         )
@@ -180,6 +181,23 @@ def test_a_fenced_member_loses_its_partitions_and_rejoins_with_the_same_id(code:
     assert member.hear() == [Lost(frozenset({A0}))]
     again = member.says()
     assert (again.member_id, again.member_epoch, owned(again), again.subscribed_topic_names) == ("me", 0, {}, ["a"])
+
+
+@pytest.mark.parametrize("is_told_by_commit", [False, True])
+def test_a_member_whose_short_session_has_expired_rejoins_with_that_of_the_broker(is_told_by_commit: bool) -> None:
+    """A handler that blocks the event loop would otherwise lose each session, and never commit."""
+    member = Member(own_session_ms=9000)
+    member.join({ID_A: [0]})
+    member.now_ms += 10_000
+    assert member.says().session_timeout_ms == 9000
+    if is_told_by_commit:
+        member.respond_with(1)
+        member.it.on_commit_rejected(ErrorCode.UNKNOWN_MEMBER_ID, member.now_ms)
+    else:
+        member.refused(ErrorCode.UNKNOWN_MEMBER_ID)
+    member.now_ms += 100
+    member.hear()
+    assert member.says().session_timeout_ms == 0
 
 
 def test_a_lost_response_triggers_a_coordinator_lookup_and_a_full_heartbeat() -> None:

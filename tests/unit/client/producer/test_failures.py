@@ -121,6 +121,22 @@ def test_a_failure_is_raised_to_its_sender_also_after_another_task_has_got_it():
     run(scenario, linger_ms=60_000)
 
 
+def test_the_failures_of_child_tasks_are_raised_to_all_callers_that_are_flushing():
+    async def scenario(fake, producer):
+        async def gather_and_flush():
+            await asyncio.gather(producer.send("orders", b"x"), producer.send("orders", b"y"))
+            await producer.flush()
+
+        fake.add_topic("orders")
+        await producer.partitions_for("orders")
+        fake.script(PRODUCE, DENIED)
+        errors = await asyncio.gather(*(gather_and_flush() for _ in range(4)), return_exceptions=True)
+        assert [type(error) for error in errors] == [ClientError] * 4
+        await producer.flush()
+
+    run(scenario, linger_ms=60_000)
+
+
 def test_an_aborted_transaction_leaves_nothing_to_raise():
     async def scenario(fake, producer):
         fake.add_topic("orders")

@@ -7,6 +7,7 @@ from contextlib import asynccontextmanager, suppress
 import pytest
 
 from client import BadRecord, RetryLater
+from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.messages.share_fetch import AcknowledgeType
 from tests.unit.client.share.rig import Queue, in_virtual_time
 
@@ -27,6 +28,14 @@ async def run_with_block(consumer, handle):
     await consumer.run(in_block)
 
 
+async def run_with_caught_block(consumer, handle):
+    async def in_block(job):
+        with suppress(Exception), job:
+            await handle(job)
+
+    await consumer.run(in_block)
+
+
 async def run(consumer, handle, **options):
     await consumer.run(handle, **options)
 
@@ -40,7 +49,7 @@ async def working(queue, handle, program=run, settings=(), **options):
         await task
 
 
-@pytest.mark.parametrize("program", [run, run_with_block, loop_over])
+@pytest.mark.parametrize("program", [run, run_with_block, run_with_caught_block, loop_over])
 @in_virtual_time
 async def test_a_bad_job_is_rejected_at_once_and_another_failure_uses_up_the_attempts(program):
     async def handle(job):
@@ -55,7 +64,7 @@ async def test_a_bad_job_is_rejected_at_once_and_another_failure_uses_up_the_att
 
 
 @pytest.mark.parametrize("undoes", [True, False])
-@pytest.mark.parametrize("program", [run, run_with_block, loop_over])
+@pytest.mark.parametrize("program", [run, run_with_block, run_with_caught_block, loop_over])
 @in_virtual_time
 async def test_an_outage_uses_up_no_attempt_and_its_locks_are_renewed_beyond_the_poll_interval(program, undoes):
     async def handle(job):
@@ -163,3 +172,19 @@ async def test_an_idle_queue_is_healthy_and_one_whose_broker_is_silent_is_not():
         queue.brokers[1].delay_s = 50
         await asyncio.sleep(40)
         assert consumer.trouble.subject == "jobs/1"
+
+
+@in_virtual_time
+async def test_a_worker_that_is_busy_with_one_partition_reports_another_whose_broker_is_down():
+    async def refuse(_request):
+        raise KafkaError(ErrorCode.NETWORK_EXCEPTION)
+
+    queue = Queue(JOBS * 2, [])
+    async with working(queue, lambda _job: asyncio.sleep(1.7), concurrency=1) as consumer:
+        await asyncio.sleep(1)
+        queue.brokers[1].serve = refuse
+        await asyncio.sleep(40)
+        assert consumer.trouble.subject == "jobs/1"
+        del queue.brokers[1].serve
+        await asyncio.sleep(10)
+        assert consumer.trouble is None

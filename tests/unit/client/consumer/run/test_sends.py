@@ -74,6 +74,48 @@ def test_a_failed_send_fails_its_handler_unless_that_has_caught_the_error(send, 
     run(scenario)
 
 
+async def run_until_handled(fake, handle):
+    fake.add_topic("labels"), fake.script(PRODUCE, DENIED)
+    async with Consumer(settings(fake)) as consumer:
+        consumer.assign([A])
+        task = asyncio.create_task(consumer.run(handle, backoff_ms=1))
+        await until(lambda: consumer.health().handled_records == 3)
+        consumer.stop()
+        await task
+
+
+def test_the_end_of_a_producers_block_raises_in_a_handler_too():
+    async def scenario(fake):
+        async def handle(record):
+            async with Producer(bootstrap_servers=fake.bootstrap_servers) as producer:
+                await only_send(producer)
+            marked_as_sent.append(record.offset)
+
+        marked_as_sent = []
+        await run_until_handled(fake, handle)
+        assert marked_as_sent == [0, 1, 2]
+
+    run(scenario)
+
+
+def test_catching_the_flush_of_one_producer_hides_no_failure_of_another():
+    async def scenario(fake):
+        async def handle(_record):
+            delivery = await results.send("labels", b"x")
+            await until(delivery.done)
+            with suppress(ClientError):
+                await audit.flush()
+
+        async with (
+            Producer(bootstrap_servers=fake.bootstrap_servers) as results,
+            Producer(bootstrap_servers=fake.bootstrap_servers) as audit,
+        ):
+            await run_until_handled(fake, handle)
+        assert len(fake.topics["labels"].logs[0].records()) == 3
+
+    run(scenario)
+
+
 def test_the_wait_for_a_send_holds_its_key_and_its_commit_but_no_slot():
     async def scenario(fake):
         async def handle(record):
