@@ -171,8 +171,8 @@ class Writer:
             # A cancelled send may have queued its record, and has returned no delivery.
             cut = sum(each.is_cut for each in self.sent.values())
             assert self.raised_count >= unseen, "a failure is not raised"
-            # Its sender gets a failure, and so may the first other task that flushes.
-            assert self.raised_count <= 2 * (unseen + cut), "a failure is raised again"
+            # Both tasks that flush may get a failure, and so may the one that closes.
+            assert self.raised_count <= 3 * (unseen + cut), "a failure is raised again"
         for group, outcome in self.transactions:
             found = {each.value in stored for each in group if not each.is_cut}
             assert len(found) < 2, "a part of a transaction is stored"
