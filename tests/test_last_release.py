@@ -46,6 +46,9 @@ CHANGED = {
     "need [the permissions of a replay]": [
         "security/test_secure_up.py::test_redrive_sends_each_letter_once_while_its_user_gains_the_rights_of_a_replay"
     ],
+    "`group config` refuses a dead-letter topic": [
+        "coordinators/test_share_groups.py::test_a_job_waits_until_its_dead_letter_topic_allows_it_or_is_created_for_it"
+    ],
     "after a restore, new schema ids skip": [
         "registry/test_registry.py::test_a_restored_registry_goes_on_with_the_next_id"
     ],

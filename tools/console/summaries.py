@@ -115,7 +115,7 @@ async def _search(
             raise BadRequest("; ".join(notes))
         unconfirmed = {key: silent for key, silent in (await confirm_leaders(cluster, topics)).items() if key in keys}
         notes += [describe_unconfirmed(unconfirmed)] if unconfirmed else []
-        starts, ends, times = await bounds(consumer, keys, start_of(arguments), until_of(arguments))
+        starts, ends, times = await bounds(consumer, keys, start_of(arguments), until_of(arguments), is_whole=False)
         notes += times.notes() if times else []
         if not uncommitted:
             notes += await open_transaction_notes(Admin(cluster=cluster), consumer, ends)

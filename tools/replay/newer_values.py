@@ -37,6 +37,8 @@ class NewerValues:
         self._copied: set[int] = set()
         #: By key and partition.
         self._latest: dict[int, dict[int, _Latest]] = {}
+        #: The keys that have another value beyond the last stable offset.
+        self._unstable: set[int] = set()
 
     @property
     def has_candidates(self) -> bool:
@@ -63,10 +65,23 @@ class NewerValues:
             latest = _Latest(record.offset, record.timestamp, hash(record.value))
             self._latest.setdefault(key, {})[record.partition] = latest
 
-    def superseded(self, starts: Mapping[TopicPartition, int] | None) -> Iterator[Candidate]:
-        """`starts` are the destination's first offsets, or None if it cannot be read, so that any key may be newer."""
+    def add_unstable(self, record: ConsumerRecord) -> None:
+        """Take a record beyond the last stable offset. A killed replay leaves its own copies there."""
+        candidates, value_hash = self._waiting.get(key := hash(record.key)), hash(record.value)
+        if candidates and all(each.value_hash != value_hash for each in candidates):
+            self._unstable.add(key)
+
+    def candidates(self) -> Iterator[Candidate]:
+        return (each for candidates in self._waiting.values() for each in candidates)
+
+    def unstable(self) -> Iterator[Candidate]:
+        """Return the records whose keys may have a newer value once the open transactions have ended."""
+        return (each for key in self._unstable for each in self._waiting[key])
+
+    def superseded(self, starts: Mapping[TopicPartition, int]) -> Iterator[Candidate]:
+        """`starts` are the destination's first offsets."""
         for key, candidates in self._waiting.items():
-            yield from (each for each in candidates if starts is None or self._is_superseded(key, each, starts))
+            yield from (each for each in candidates if self._is_superseded(key, each, starts))
 
     def _is_superseded(self, key: int, candidate: Candidate, starts: Mapping[TopicPartition, int]) -> bool:
         stored = self._latest.get(key, {})

@@ -147,13 +147,14 @@ def check_time_order(start: Position | None, until: Position | None) -> None:
 
 
 async def bounds(
-    consumer: Consumer, partitions: list[TopicPartition], start: Position, until: Position | None
+    consumer: Consumer, partitions: list[TopicPartition], start: Position, until: Position | None, *, is_whole: bool
 ) -> tuple[Offsets, Offsets, TimeRange | None]:
     """Return the starts, the ends and the times for a scan. Raises KafkaError."""
     check_time_order(start, until)
     beginnings, log_ends = await consumer.beginning_offsets(partitions), await consumer.end_offsets(partitions)
     starts = await offsets_within(consumer, start, log_ends)
-    ends, times = with_time_range(start, until, await offsets_within(consumer, until, log_ends), log_ends)
+    until_offsets = await offsets_within(consumer, until, log_ends)
+    ends, times = with_time_range(start, until, until_offsets, log_ends, is_whole=is_whole)
     return {partition: max(offset, beginnings[partition]) for partition, offset in starts.items()}, ends, times
 
 

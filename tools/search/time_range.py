@@ -1,8 +1,8 @@
 """The records before a time, or between two times. No I/O.
 
-Timestamps need not rise with offsets, and a broker can only find the first record that has reached a time. Reading all
-that follows that record would make a search in an old hour as slow as one of the whole topic. So a search reads on for
-a while, judges each record by its timestamp, and says how much it has left.
+Timestamps need not rise with offsets, and a broker can only find the first record that has reached a time. So a
+command or a replay reads all that follows that record, and judges each record by its timestamp. A search in the console
+must respond quickly, so it reads on only for a while, and says how much it has left.
 """
 
 from collections.abc import Mapping
@@ -14,7 +14,7 @@ from tools.positions import Position, Since
 
 Offsets = Mapping[TopicPartition, int]
 
-#: How far a search reads on: in all partitions together, and at least in each.
+#: How far a search that is not whole reads on: in all partitions together, and at least in each.
 FURTHER_OFFSETS = 5000
 FURTHER_OFFSETS_MIN = 50
 
@@ -43,13 +43,13 @@ class TimeRange(NamedTuple):
 
 
 def with_time_range(
-    start: Position | None, until: Position | None, ends: Offsets, log_ends: Offsets
+    start: Position | None, until: Position | None, ends: Offsets, log_ends: Offsets, *, is_whole: bool
 ) -> tuple[Offsets, TimeRange | None]:
     """Return the ends for a search, and its range if `until` is a time. `ends` are the offsets of `until`."""
     if not isinstance(until, Since) or not ends:
         return ends, None
     further = max(FURTHER_OFFSETS_MIN, FURTHER_OFFSETS // len(ends))
-    later_ends = {partition: min(log_ends[partition], end + further) for partition, end in ends.items()}
+    later_ends = {key: log_ends[key] if is_whole else min(log_ends[key], end + further) for key, end in ends.items()}
     unread = sum(log_ends[partition] - end for partition, end in later_ends.items())
     from_ms = start.timestamp_ms if isinstance(start, Since) else None
     return later_ends, TimeRange(from_ms, until.timestamp_ms, ends, unread)

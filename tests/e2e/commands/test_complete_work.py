@@ -45,6 +45,34 @@ def test_an_export_waits_for_an_open_transaction_or_fails(cluster, command, read
     assert done.stdout.endswith("sent 2 records\n" if is_replay else "a\nb\n")
 
 
+def test_a_replay_keeps_a_newer_value_behind_an_open_transaction(cluster, command):
+    command("topic", "create", "old-prices", "-p", "1")
+    command("topic", "create", "prices", "-p", "1", "--config", "cleanup.policy=compact")
+    for key in ("tea", "milk"):
+        cluster.send("old-prices", "old", key=key)
+    replay = ("replay", "old-prices", "--to", "prices", "--send")
+    with Producer(bootstrap_servers=cluster.bootstrap_servers, transactional_id="prices") as other:
+        other.begin()
+        other.send("prices", "aborted", key="milk").result()
+        cluster.send("prices", "new", key="tea")
+        for choice in ((), ("--superseded", "skip")):
+            failed = command(*replay, *choice)
+            assert (failed.returncode, "behind an open transaction" in failed.stderr) == (1, True)
+        other.abort()
+    assert command("consume", "prices", "--until", "end").stdout == "new\n"
+    assert command(*replay, "--superseded", "skip").returncode == 0
+    assert sorted(command("consume", "prices", "--latest", "-f", "%k=%s ").stdout.split()) == ["milk=old", "tea=new"]
+
+
+def test_a_queue_gets_no_dead_letter_topic_that_would_stop_it(command):
+    command("topic", "create", "dlq.closed", "-p", "1")
+    naming = ("group", "config", "queue", "--set", "errors.deadletterqueue.topic.name=dlq.closed")
+    refused = command(*naming)
+    assert (refused.returncode, "dlq.closed" in command("group", "config", "queue").stdout) == (1, False)
+    assert command(*refused.stderr.split("-> blumfeld ")[1].split()).returncode == 0
+    assert command(*naming).returncode == 0
+
+
 def test_a_redrive_makes_another_queue_repeat_a_job_only_if_the_user_chooses_that(cluster, command):
     command("topic", "create", "orders", "-p", "1")
     cluster.send("orders", "order")

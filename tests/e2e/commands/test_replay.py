@@ -42,7 +42,7 @@ def lab(tmp_path_factory):
 def dead_letters(cluster, origin, values, *, prefix="__connect.errors.", partitions=1, **options):
     """Create `origin` and `dlq.origin`. The error of a dead letter is `odd` or `even`, and its number."""
     cluster.create_topic(origin, partitions=partitions, replicas=1)
-    cluster.create_topic(f"dlq.{origin}", replicas=1)
+    cluster.create_topic(f"dlq.{origin}", replicas=1, **{"errors.deadletterqueue.group.enable": "true"})
     with Producer(bootstrap_servers=cluster.bootstrap, **options) as producer:
         for number, value in enumerate(values):
             error = f"{'odd' if number % 2 else 'even'} {number}"

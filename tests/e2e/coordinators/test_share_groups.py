@@ -11,10 +11,11 @@ from pathlib import Path
 
 import pytest
 
-from blumfeld import ErrorCode, KafkaError, NewTopic, TopicPartition
+from blumfeld import ConfigResource, ErrorCode, KafkaError, NewTopic, ResourceType, TopicPartition
 from blumfeld.sync import Admin, Producer, ShareConsumer
 from client.replay_headers import headers_for_group
 from tests.e2e.harness import blumfeld, running_cluster, wait_for
+from tools.changes.settings import config_changes
 
 pytestmark = pytest.mark.release
 
@@ -245,9 +246,11 @@ def test_a_job_waits_until_its_dead_letter_topic_allows_it_or_is_created_for_it(
     cluster.create_topic("dlq_taken")
 
     def name(topic):
-        """Return the warning of the command that names the topic."""
-        setting = f"--set=errors.deadletterqueue.topic.name={topic}"
-        return blumfeld("group", "config", "refused", setting, "-b", cluster.bootstrap).stderr
+        """Return the error of the command that names the topic, and name it as another client would."""
+        key = "errors.deadletterqueue.topic.name"
+        done = blumfeld("group", "config", "refused", f"--set={key}={topic}", "-b", cluster.bootstrap, check=False)
+        admin.alter_configs(ConfigResource(ResourceType.GROUP, "refused"), config_changes({key: topic}))
+        return done.stderr
 
     def wait_for_status(cause):
         arguments = ("cluster", "status", "-b", cluster.bootstrap)

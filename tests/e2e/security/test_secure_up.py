@@ -107,7 +107,7 @@ def test_redrive_sends_nothing_until_its_user_has_the_rights_of_a_replay(tmp_pat
             return done.output
 
         run("topic create jobs -p 1")
-        run("topic create dlq.jobs -p 1")
+        run("topic create dlq.jobs -p 1 --config errors.deadletterqueue.group.enable=true")
         run("group config w --set errors.deadletterqueue.topic.name=dlq.jobs")
         run("user create ops --password opsopsops")
         allow = "acl add --allow-principal ops --operation "

@@ -134,7 +134,7 @@ def test_a_table_says_that_a_key_is_in_two_partitions(fake, run):
     assert run("consume", "t", "--latest").stderr.startswith("4 rows, of which 3 may be outdated; read 5 records\n")
 
 
-def test_a_range_of_times_is_whole_or_its_summary_and_its_advice_name_the_rest(fake, run, monkeypatch):
+def test_a_range_of_times_has_its_records_however_late_they_were_written(fake, run, monkeypatch):
     fake.add_topic("t").logs[0].append(build_batch([NewRecord(None, b"v", ms, ()) for ms in (1, 9, 4, 2, 9, 5, 3)]))
     search = ("consume", "t", "--grep", "v", "-f", "%T", "--from", "@3", "--until")
     assert run(*search, "@6").stdout == "453"
@@ -144,9 +144,15 @@ def test_a_range_of_times_is_whole_or_its_summary_and_its_advice_name_the_rest(f
     )
     monkeypatch.setattr(time_range, "FURTHER_OFFSETS", 2)
     monkeypatch.setattr(time_range, "FURTHER_OFFSETS_MIN", 2)
-    summary, warning = run(*search, "@6").stderr.splitlines()
-    assert summary == "1 match; read 1 record, skipped 1 record of other times, 4 later offsets not read"
-    assert run(*search, "end", "--where", warning.split("'")[1]).stdout == "453"
+    assert run(*search, "@6").stdout == "453"
+    fake.add_topic("copy")
+    assert "would send 3 records" in run("replay", "t", "--to", "copy", "--from", "@3", "--until", "@6").stdout
+
+
+def test_an_end_below_the_first_offset_is_no_success(orders, run):
+    orders.logs[0].start = 2
+    result = run("consume", "orders", "--until", "1")
+    assert (result.exit_code, "have been deleted from orders/0" in result.stderr) == (1, True)
 
 
 @pytest.mark.parametrize(

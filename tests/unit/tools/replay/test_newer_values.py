@@ -6,6 +6,8 @@ import pytest
 
 from cli.failures import CommandFailed
 from cli.records import run_replay
+from client.consumer.consumer import Consumer
+from cluster.errors import ErrorCode, KafkaError
 from cluster.records.record import NewRecord, build_batch
 from tests.unit.tools.console.scanning import fake_session
 from tests.unit.tools.replay.shop import Shop
@@ -55,6 +57,27 @@ def test_a_dead_letter_whose_key_has_a_newer_value_waits_for_a_choice(capsys, ne
     errors = capsys.readouterr().err
     assert "--superseded send" in errors
     assert "did not finish" not in errors
+
+
+def test_a_record_is_not_skipped_for_a_newer_value_that_nobody_has_seen(monkeypatch):
+    beginning_offsets = Consumer.beginning_offsets
+
+    async def deny_orders(consumer, partitions):
+        if partitions[0].topic == "orders":
+            raise KafkaError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+        return await beginning_offsets(consumer, partitions)
+
+    async def scenario(fake, shop):
+        write(shop.orders, b"a", b"old")
+        give_up(shop, b"a", b"old", 0)
+        with monkeypatch.context() as patch:
+            patch.setattr(Consumer, "beginning_offsets", deny_orders)
+            with pytest.raises(CommandFailed, match="1 record cannot be sent"):
+                await shop.replay(superseded="skip")
+        await shop.replay()
+        assert len(shop.records()) == 2
+
+    run(scenario)
 
 
 def test_a_run_that_sends_nothing_does_not_count_as_killed(capsys):
