@@ -88,7 +88,7 @@ _NEEDS_UNIX = {
     *("backup", "restore", "store", "mirror", "salvage", "serve", "config", "completion", "rest-proxy"),
 }
 #: Command -> what of it has the grade "preview" in the README.
-_PREVIEW = {"apply": "this command", "export": "this command", "run": "--chaos"}
+_PREVIEW = {"run": "--chaos"}
 
 
 def load_command(name: str) -> click.Command:
