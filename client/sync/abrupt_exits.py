@@ -39,20 +39,17 @@ def flush_at_abrupt_exits(process_id: int) -> None:
             exit_now(status)
 
     os._exit = flush_and_exit  # type: ignore[assignment]
-    if (multiprocessing := sys.modules.get("multiprocessing")) is not None:
-        from multiprocessing.util import register_after_fork
+    if _is_child_of_multiprocessing() and signal.getsignal(signal.SIGTERM) is signal.SIG_DFL:
+        # Only the main thread may set a handler.
+        with suppress(ValueError):
+            signal.signal(signal.SIGTERM, BeforeDefault(_flush))
 
-        def handle_sigterm(_: object = None) -> None:
-            if os.getpid() == process_id and signal.getsignal(signal.SIGTERM) is signal.SIG_DFL:
-                # Only the main thread may set a handler.
-                with suppress(ValueError):
-                    signal.signal(signal.SIGTERM, BeforeDefault(_flush))
 
-        if multiprocessing.parent_process() is not None:
-            handle_sigterm()
-        else:
-            # A child that is not forked imports the program before it knows its parent.
-            register_after_fork(_flush, handle_sigterm)
+def _is_child_of_multiprocessing() -> bool:
+    if (multiprocessing := sys.modules.get("multiprocessing")) is None:
+        return False
+    # A child that is not forked imports the program before it knows its parent. Only this attribute tells it then.
+    return multiprocessing.parent_process() is not None or hasattr(multiprocessing.current_process(), "_inheriting")
 
 
 def _flush() -> None:

@@ -257,6 +257,29 @@ def test_leaving_the_block_of_a_pool_flushes_its_workers(fake, tmp_path, method)
     assert len(stored(fake)) == 6
 
 
+@pytest.mark.parametrize("method", multiprocessing.get_all_start_methods())
+def test_a_terminated_child_flushes_a_producer_that_the_script_creates_on_import(fake, tmp_path, method):
+    program = """
+        import signal, time
+        producer = sync.Producer(settings)
+        def send_and_wait(has_sent):
+            producer.send("orders", b"x")
+            has_sent.set()
+            while True:
+                time.sleep(0.1)
+        if __name__ == "__main__":
+            context = multiprocessing.get_context(sys.argv[2])
+            (child := context.Process(target=send_and_wait, args=[has_sent := context.Event()])).start()
+            has_sent.wait()
+            child.terminate()
+            child.join()
+            assert child.exitcode == -signal.SIGTERM
+    """
+    (script := tmp_path / "script.py").write_text(PRELUDE + textwrap.dedent(program))
+    subprocess.run([sys.executable, script, fake.bootstrap_servers, method], timeout=120, check=True)
+    assert stored(fake) == [b"x"]
+
+
 @pytest.mark.parametrize(
     ("fault", "exit_code"),
     [(None, 0), (InjectedFault.SILENCE, FAILED_FLUSH), (refusal(ErrorCode.TOPIC_AUTHORIZATION_FAILED), FAILED_FLUSH)],
