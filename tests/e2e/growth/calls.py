@@ -12,7 +12,7 @@ from client.offsets import LATEST, OffsetAndMetadata
 from client.producer.producer import Producer
 from client.share.consumer import ShareConsumer
 from cluster.security.acls import Access, AclFilter, AclOperation, AclResourceType
-from tests.e2e.growth.sites import checked, commit_all, create_groups, create_topics
+from tests.e2e.growth.sites import checked, commit_all, create_groups, create_topics, write_records
 
 _CLIENTS = Admin, Producer, Consumer, ShareConsumer
 #: A name has the methods that its entry covers, and may end with a remark in parentheses.
@@ -267,10 +267,10 @@ for _method in ("run", "run_batches"):
 
     @_entry(f"Consumer.{_method}, stop")
     async def _(site, counted, method=_method):
-        unread = set(site.partitions)
+        unread = await write_records(site)
 
         async def handle(given):
-            unread.difference_update(record[:2] for record in ([given] if method == "run" else given))
+            unread.difference_update(record[:3] for record in ([given] if method == "run" else given))
             if not unread:
                 consumer.stop()
 

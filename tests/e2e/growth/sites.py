@@ -98,9 +98,13 @@ async def create_topics(admin, topics):
 
 
 async def write_records(site, _admin=None):
+    """Append a record to each partition. Return the topic, partition and offset of each."""
     async with Producer(site.config) as producer:
-        for topic, number in site.partitions:
+        sends = [
             await producer.send(topic, json.dumps({"id": number}), key=f"key-{number}", partition=number)
+            for topic, number in site.partitions
+        ]
+        return {(sent.topic, sent.partition, sent.offset) for sent in [await send for send in sends]}
 
 
 async def commit_all(site, admin, group):

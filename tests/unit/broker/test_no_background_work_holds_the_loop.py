@@ -35,6 +35,7 @@ from tests.unit.broker.coordinator.transactions.rig import FakeMarkerSender
 from tests.unit.broker.log.logs import idempotent
 from tests.unit.broker.maintenance.maintained_broker import TOPIC_ID, House
 from tests.unit.broker.network.wire_rig import on_loop
+from tests.unit.broker.unprotected import UNFLUSHED
 
 STEP, SMALL, LARGE = 20, 60, 240
 CHECK_MS = 10_000
@@ -141,7 +142,7 @@ async def transactions_time_out(directory, size):
 async def producers_expire(directory, size):
     settings = {"producer.id.expiration.ms": "1000", "producer.id.expiration.check.interval.ms": "5000"}
     directory.mkdir()
-    house = House(directory, BrokerProperties.of(settings))
+    house = House(directory, BrokerProperties.of(UNFLUSHED | settings))
     for number in range(size):
         house.partition.leading().append(idempotent(number, 0, b"v", timestamp=0), 1, 0)
     task = asyncio.ensure_future(house.keeper.expire_producers())
