@@ -59,11 +59,11 @@ def two_clusters(directory: Path) -> Iterator[tuple[Recorder, Recorder]]:
         (directory / name).mkdir()
     # Kafka first applies retention 30 s after it starts, which would delete the scenarios' old records midway.
     kafka_settings = {**share_scenarios.SETTINGS, "log.initial.task.delay.ms": "3600000"}
-    # Kafka's default is a setting here, so both clusters set it, and report the same source.
-    week = {"log.retention.ms": "604800000"}
+    # These defaults of Kafka are settings here, so both clusters set them, and report the same source.
+    both = {"log.retention.ms": "604800000", "log.flush.interval.messages": str(2**63 - 1)}
     with (
-        running_kafka(directory / "kafka", kafka_settings | week) as theirs,
-        running_cluster(directory / "ours", nodes=1, settings=SETTINGS | KAFKAS_DEFAULTS["broker"] | week) as ours,
+        running_kafka(directory / "kafka", kafka_settings | both) as theirs,
+        running_cluster(directory / "ours", nodes=1, settings=SETTINGS | KAFKAS_DEFAULTS["broker"] | both) as ours,
     ):
         yield Recorder(ours.bootstrap), Recorder(theirs["PLAINTEXT"])
 
