@@ -16,9 +16,9 @@ TASKS_MAX: Final = 100
 CONNECTIONS_MAX: Final = 80
 WAITING_BYTES_MAX: Final = 32 * 1024 * 1024
 #: The limit on the tasks of a broker or controller that has no clients, apart from those of replication.
-STANDING_TASKS_MAX: Final = 44
-#: A broker has three tasks to follow another broker, and two to serve that broker as its leader.
-TASKS_PER_PEER: Final = 5
+STANDING_TASKS_MAX: Final = 48
+#: A broker has two tasks to follow another broker, and two to serve that broker as its leader.
+TASKS_PER_PEER: Final = 4
 _SIZE: Final = struct.Struct(">i")
 _REQUEST_HEAD: Final = struct.Struct(">hhi")
 
