@@ -35,6 +35,8 @@ log = logging.getLogger(__name__)
 _READS_MAX: Final = 16
 #: A read asks for this many bytes more than the wanted records are expected to take.
 _READ_MARGIN_BYTES: Final = 4096
+#: To end at a batch boundary, a fetch acquires at most so many records beyond its limit.
+_RECORDS_BEYOND_LIMIT_MAX: Final = 250
 #: The most dead letters in one write.
 _DEAD_LETTERS_MAX: Final = 500
 _BACKOFF_MS: Final = 100
@@ -74,7 +76,7 @@ class FetchBudget:
     bytes_left: int
     #: A fetch without records so far acquires nothing if the rest of the log has fewer bytes than this.
     bytes_min: int
-    #: Whether `records_left` may be exceeded to end at a batch boundary.
+    #: Whether `records_left` may be exceeded a little, to end at a batch boundary.
     is_batch_optimized: bool
     #: The number of offsets that the member prefers in one acquired range, or 0 for any.
     batch_size: int = 0
@@ -383,9 +385,9 @@ class SharePartition:
         is_short = scan.next_offset >= end_offset and scan.next_offset < wanted.stop and not budget.has_records
         if is_short and budget.bytes_min > 1 and sum(len(batch.data) for batch in scan.batches) < budget.bytes_min:
             return False
-        last = (
-            scan.batches[-1].last_offset if budget.is_batch_optimized else min(scan.batches[-1].last_offset, wanted[-1])
-        )
+        # Differs from Kafka, which acquires all of a large batch. Its last jobs outlast their locks, and run again.
+        beyond_limit = _RECORDS_BEYOND_LIMIT_MAX if budget.is_batch_optimized else 0
+        last = min(scan.batches[-1].last_offset, wanted[-1] + beyond_limit)
         now_ms = self._services.clock.now_ms()
         acquired, may_continue = window.acquire(
             budget.member_id, wanted.start, last, now_ms, has_records=bool(delivery.acquired)

@@ -7,7 +7,7 @@ from client import VERSION
 from client.admin.calls import AdminCalls
 from client.errors import failure
 from cluster.errors import ErrorCode
-from cluster.wire.messages.api_versions import ApiVersionsRequest
+from cluster.wire.messages.api_versions import OWN_SOFTWARE_NAME, ApiVersionsRequest
 from cluster.wire.messages.features import FeatureUpdateKey, UpdateFeaturesRequest
 
 #: The protocol's upgrade types.
@@ -34,7 +34,7 @@ class FeatureAdmin(AdminCalls):
         deadline = self._cluster.deadline(timeout_ms)
 
         async def attempt() -> list[FeatureDescription]:
-            request = ApiVersionsRequest(client_software_name="blumfeld-python", client_software_version=VERSION)
+            request = ApiVersionsRequest(client_software_name=OWN_SOFTWARE_NAME, client_software_version=VERSION)
             response = await self._call(None, request, deadline)
             levels = {feature.name: feature.max_version_level for feature in response.finalized_features}
             return [

@@ -17,8 +17,10 @@ from broker.requests.registry import VersionRange, served_apis, serves
 from broker.requests.responses import Encoded, HandlerResult, RequestContext, encoded
 from cluster.errors import ErrorCode
 from cluster.metadata.image import MetadataImage
+from cluster.metadata.releases import V0_15
 from cluster.wire.messages.api_versions import (
     API_VERSIONS,
+    OWN_SOFTWARE_NAME,
     ApiVersion,
     ApiVersionsRequest,
     ApiVersionsResponse,
@@ -42,7 +44,7 @@ class ApiVersionsApi:
         self._image = MetadataImage(offset=0) if images is None else images.image
         own_versions = [served.advertised for _, served in served_apis(ApiVersionsApi)]
         self._api_keys = [_api_version(item) for item in sorted([*others, *own_versions])]
-        self._responses: dict[int, Encoded] = {}
+        self._responses: dict[tuple[int, bool], Encoded] = {}
         unsupported = ApiVersionsResponse(
             error_code=ErrorCode.UNSUPPORTED_VERSION, api_keys=[_api_version(item) for item in own_versions]
         )
@@ -69,14 +71,19 @@ class ApiVersionsApi:
             self._broker_id,
         ):
             return encoded(ApiVersionsResponse(error_code=ErrorCode.REBOOTSTRAP_REQUIRED), version)
-        response = self._responses.get(version)
-        if response is None:
-            response = self._responses[version] = encoded(self._response(version), version)
+        acquires_parts = request.client_software_name == OWN_SOFTWARE_NAME and self._all_brokers_acquire_parts()
+        key = version, acquires_parts
+        if (response := self._responses.get(key)) is None:
+            response = self._responses[key] = encoded(self._response(version, acquires_parts=acquires_parts), version)
         return response
 
-    def _response(self, version: int) -> ApiVersionsResponse:
+    def _all_brokers_acquire_parts(self) -> bool:
+        return self._images is not None and self._images.image.supports(V0_15.level)
+
+    def _response(self, version: int, *, acquires_parts: bool) -> ApiVersionsResponse:
         features = adjustable_features(self._image)
         return ApiVersionsResponse(
+            acquires_parts_of_batches=acquires_parts,
             api_keys=self._api_keys,
             finalized_features_epoch=self._image.offset,
             finalized_features=[

@@ -22,12 +22,13 @@ from cluster.ids import TopicIdPartition
 from cluster.records.batch import HEADER_SIZE, MAGIC, BatchHeader, unpack_header
 from cluster.seams import Buffer
 from cluster.structures.bounded_dicts import evict_oldest
+from cluster.wire.messages.api_versions import OWN_SOFTWARE_NAME
 
 #: The number of (partition, producer) entries. Beyond it the oldest is dropped, which costs its producer another retry.
 ENTRIES_MAX: Final = 10_000
 #: The software names (KIP-511) of the protected clients, besides librdkafka and its wrappers. A client belongs here
 #: only if its current release and an old one pass `make job NAME=same-faults` and the election tests with the rule.
-PROTECTED_CLIENTS: Final = frozenset({"blumfeld-python", "apache-kafka-java", "kgo", "kafka-python"})
+PROTECTED_CLIENTS: Final = frozenset({OWN_SOFTWARE_NAME, "apache-kafka-java", "kgo", "kafka-python"})
 
 
 class _Position(NamedTuple):

@@ -6,7 +6,13 @@ header at every version, so that a client can read them before it knows the brok
 
 from __future__ import annotations
 
+from typing import Final
+
+from cluster.wire.messages.groups import PRIVATE_TAG
 from cluster.wire.schema import Api, Array, Request, Response, Struct, field, int16, int32, int64
+
+#: The `client_software_name` of Blumfeld's client.
+OWN_SOFTWARE_NAME: Final = "blumfeld-python"
 
 #: v3 flexible, v4 features whose minimum is 0, v5 the expected broker (KIP-1242).
 API_VERSIONS = Api(18, "ApiVersions", versions="0-5", flexible="3+")
@@ -27,6 +33,8 @@ class ApiVersionsResponse(Response, api=API_VERSIONS):
     finalized_features_epoch: int64 = field("3+", tag=1, default=-1)
     finalized_features: Array[FinalizedFeatureKey] = field("3+", tag=2)
     zk_migration_ready: bool = field("3+", tag=3)
+    #: Only for Blumfeld's client: on every broker, a share fetch acquires only a part of a large batch.
+    acquires_parts_of_batches: bool = field("3+", tag=PRIVATE_TAG)
 
 
 class ApiVersion(Struct):

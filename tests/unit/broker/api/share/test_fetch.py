@@ -10,7 +10,9 @@ from broker import server
 from broker.requests.responses import RequestContext, await_response
 from cluster.errors import ErrorCode
 from cluster.ids import Uuid
+from cluster.metadata.releases import CURRENT, V0_14
 from cluster.security.acls import AclOperation, AclResourceType
+from cluster.wire.messages.api_versions import OWN_SOFTWARE_NAME, ApiVersionsRequest
 from cluster.wire.messages.share_fetch import (
     SHARE_FETCH,
     AcknowledgementBatch,
@@ -91,6 +93,21 @@ async def test_an_upgraded_cluster_says_how_to_enable_share_groups(tmp_path):
     response = await broker.answer("alice", fetch(), 2)
     assert response.error_code == ErrorCode.UNSUPPORTED_VERSION
     assert "feature update share.version 1" in response.error_message
+
+
+@pytest.mark.parametrize(
+    ("software", "oldest", "is_told"),
+    [(OWN_SOFTWARE_NAME, CURRENT, True), (OWN_SOFTWARE_NAME, V0_14, False), ("kgo", CURRENT, False)],
+)
+@on_loop
+async def test_our_client_hears_of_partial_acquisition_once_all_brokers_have_it(tmp_path, software, oldest, is_told):
+    broker = await started(tmp_path, {})
+    image = broker.controller.image
+    brokers = {number: replace(each, feature_level_max=CURRENT.level) for number, each in image.brokers.items()}
+    brokers[9] = replace(brokers[1], broker_id=9, feature_level_max=oldest.level)
+    broker.show(replace(image, brokers=brokers))
+    request = ApiVersionsRequest(client_software_name=software, client_software_version="1")
+    assert (await broker.answer("alice", request, 4)).acquires_parts_of_batches is is_told
 
 
 @pytest.mark.long

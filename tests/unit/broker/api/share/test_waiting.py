@@ -48,7 +48,7 @@ class StoredAtOnce:
 class Queue:
     """One share partition, whose members fetch one batch at a time."""
 
-    def __init__(self, directory):
+    def __init__(self, directory, locks_max=LOCKS_MAX):
         image = rig.cluster_image({"jobs": [rig.partition_image(replicas=(1,))]})
         controller = rig.ScriptedController(replace(image, features={"share.version": 1}))
         replicas = rig.Replicas(directory, controller)
@@ -60,7 +60,7 @@ class Queue:
         self.coordinator = StoredAtOnce()
         # With read_uncommitted, one scan is one read of the log.
         settings = {
-            "group.share.partition.max.record.locks": str(LOCKS_MAX),
+            "group.share.partition.max.record.locks": str(locks_max),
             "blumfeld.share.kafka.defaults.enable": "true",
         }
         defaults = DeliveryDefaults(BrokerProperties.of(settings))
@@ -82,9 +82,9 @@ class Queue:
         self.reads_left -= 1
         return read()
 
-    def append(self, batches, value="job"):
+    def append(self, batches, value="job", size=BATCH_SIZE):
         for _ in range(batches):
-            self._partition.leading().append(rig.batch(*[value] * BATCH_SIZE), ACKS_ALL, WALL_MS)
+            self._partition.leading().append(rig.batch(*[value] * size), ACKS_ALL, WALL_MS)
 
     async def advance(self, by_ms=0):
         self._clock.advance(by_ms)
@@ -217,3 +217,12 @@ async def test_a_fetch_that_acquires_records_after_a_failed_read_has_no_error(tm
     queue.reads_left = 1
     await queue.advance(MAX_WAIT_MS)
     assert waiting == [[(0, 49)]]
+
+
+@pytest.mark.parametrize(("size", "first", "second"), [(200, (0, 199), (200, 399)), (1000, (0, 259), (260, 519))])
+@on_loop
+async def test_a_fetch_acquires_at_most_250_records_beyond_its_limit(tmp_path, size, first, second):
+    """The last jobs of a large batch would outlast their locks, and run again."""
+    queue = Queue(tmp_path, locks_max=2000)
+    queue.append(2, size=size)
+    assert [await queue.fetch(name, max_records=10) for name in "ab"] == [[[first]], [[second]]]
