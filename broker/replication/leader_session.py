@@ -8,9 +8,10 @@ partitions with little to send may still do so.
 """
 
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
+from typing import Protocol
 
 from broker.log.catalog.entry import FinalStart, Purge
 from broker.log.file_records import records_to_send
@@ -31,7 +32,7 @@ from broker.replication.send_window import SendWindow
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicIdPartition, Uuid
 from cluster.rpc.replication_pb2 import FollowerFrame, LeaderFrame, Refusal, Subscribe
-from cluster.seams import Buffer, Payload, Timer, Unreadable, WouldBlock
+from cluster.seams import Buffer, Clock, Payload, Timer, Unreadable, WouldBlock
 
 #: Maximum number of partitions that a follower may subscribe to on one stream.
 SUBSCRIPTIONS_MAX = 100_000
@@ -116,8 +117,7 @@ class Subscription:
     def request_echo(self) -> int:
         """Send an echo request, which asks the follower to confirm that it still follows this leader.
 
-        Returns the number that `LeaderRole.on_echo` will be called with, or 0 for a follower of the first 0.1.0,
-        which cannot confirm.
+        Returns the number that `LeaderRole.on_echo` will be called with, or 0 if the follower cannot confirm.
         """
         return self.session.request_echo(self)
 
@@ -139,40 +139,50 @@ class Subscription:
         return freed
 
 
-class LeaderSession:
-    """The session of one follower, identified by its broker id and epoch.
+class Sender(Protocol):
+    """Decides when `LeaderSession.next_frame` is called."""
 
-    `find` returns the local replica of a partition. `wake` is called when `next_frame` has a frame. `wake_later` is
-    called when the frame may wait a few milliseconds: it has only offsets, or follows an unacknowledged small frame.
-    `wake_for_high_watermark` is called instead if the frame has only high watermarks.
-    `throttles` returns the throttles for an out-of-sync follower of a partition. `on_failure` is called when a log
-    cannot be read while it is being sent.
-    """
+    def wake(self) -> None:
+        """There is a frame."""
+
+    def wake_later(self) -> None:
+        """The frame may wait a few milliseconds: it has only offsets, or follows an unacknowledged small frame."""
+
+    def wake_for_high_watermark(self) -> None:
+        """The frame has only high watermarks."""
+
+
+class Replicas(Protocol):
+    """The leader's replicas."""
+
+    def find(self, key: TopicIdPartition, /) -> Partition | None: ...
+
+    def throttles(self, topic: str, partition: int, follower_id: int, /) -> tuple[TokenBucket, ...]:
+        """Return the throttles for a follower that is out of sync."""
+
+    def on_storage_error(self, error: OSError, /) -> None:
+        """A log cannot be read."""
+
+
+class LeaderSession:
+    """The session of one follower, identified by its broker id and epoch."""
 
     def __init__(
         self,
         *,
         broker_id: int,
         broker_epoch: int,
-        find: Callable[[TopicIdPartition], Partition | None],
         limits: SessionLimits,
-        wake: Callable[[], None],
-        wake_later: Callable[[], None],
-        wake_for_high_watermark: Callable[[], None],
-        call_later_ms: Callable[[float, Callable[[], None]], Timer],
-        throttles: Callable[[str, int, int], tuple[TokenBucket, ...]],
-        on_failure: Callable[[OSError], None],
+        replicas: Replicas,
+        sender: Sender,
+        clock: Clock,
     ) -> None:
-        self._on_failure = on_failure
         self.broker_id = broker_id
         self.broker_epoch = broker_epoch
-        self._find = find
         self._limits = limits
-        self._wake = wake
-        self._wake_later = wake_later
-        self._wake_for_high_watermark = wake_for_high_watermark
-        self._call_later_ms = call_later_ms
-        self._throttles = throttles
+        self._replicas = replicas
+        self._sender = sender
+        self._clock = clock
         self._subscriptions: dict[int, Subscription] = {}
         #: The capabilities from the follower's Hello. A generated stub (proto/README.md) may have neither.
         self._supports_echo = False
@@ -242,7 +252,7 @@ class LeaderSession:
         if not self._echo_due:
             self._echo += 1
             self._echo_due = True
-            self._wake()
+            self._sender.wake()
         first, _ = self._awaiting_echo.get(subscription, (self._echo, 0))
         self._awaiting_echo[subscription] = first, self._echo
         return self._echo
@@ -252,7 +262,8 @@ class LeaderSession:
         if not now_ms < self._resume_at_ms <= now_ms + pause_ms:
             if self._resume_timer is not None:
                 self._resume_timer.cancel()
-            self._resume_timer, self._resume_at_ms = self._call_later_ms(pause_ms, self.on_pause_end), now_ms + pause_ms
+            self._resume_timer = self._clock.call_later_ms(pause_ms, self.on_pause_end)
+            self._resume_at_ms = now_ms + pause_ms
 
     def on_pause_end(self) -> None:
         """Handle the timer of `_schedule_resume`.
@@ -260,7 +271,7 @@ class LeaderSession:
         The timer may fire slightly early. Clearing `_resume_at_ms` lets `_schedule_resume` set a new one.
         """
         self._resume_at_ms = 0.0
-        self._wake()
+        self._sender.wake()
 
     # Called by `Subscription`.
 
@@ -271,18 +282,18 @@ class LeaderSession:
         if subscription.in_flight_bytes < QUIET_BYTES:
             self._quiet[subscription] = None
         if not self._awaits_acknowledgement:
-            self._wake()
+            self._sender.wake()
         elif not self._is_holding_records:
             self._is_holding_records = True
-            self._wake_later()
+            self._sender.wake_later()
 
     def enqueue_offsets(self, subscription: Subscription) -> None:
         if subscription.partition.log.log_start_offset != subscription.log_start_sent:
-            self._wake_later()
+            self._sender.wake_later()
         if not subscription.queued:
             subscription.queued = True
             self._queue.append(subscription)
-            self._wake_for_high_watermark()
+            self._sender.wake_for_high_watermark()
 
     def on_role_change(self, subscription: Subscription) -> None:
         self._drop(subscription.handle)
@@ -298,7 +309,7 @@ class LeaderSession:
         offsets = (request.start_offset, request.final_start_offset, request.acked_offset)
         if len(request.topic_id) != 16 or not all(0 <= each <= request.end_offset for each in offsets):
             raise FrameError("a subscription has an invalid topic id or offset")
-        partition = self._find(TopicIdPartition(Uuid(request.topic_id), request.partition))
+        partition = self._replicas.find(TopicIdPartition(Uuid(request.topic_id), request.partition))
         if partition is None:
             self._refuse(metadata_refusal(request.handle, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
             return
@@ -360,7 +371,7 @@ class LeaderSession:
 
     def _refuse(self, refusal: Refusal) -> None:
         self._refusals.append(refusal)
-        self._wake()
+        self._sender.wake()
 
     def _end(self, handle: int, now_ms: int) -> None:
         """End a subscription, and report the follower as gone unless it has subscribed on another stream meanwhile."""
@@ -387,7 +398,7 @@ class LeaderSession:
     def _on_acknowledgements(self, acknowledgements: list[Acknowledgement], now_ms: int) -> None:
         self._awaits_acknowledgement = False
         if self._is_holding_records:
-            self._wake()
+            self._sender.wake()
         for handle, end_offset in acknowledgements:
             subscription = self._subscriptions.get(handle)
             if subscription is None:
@@ -402,14 +413,14 @@ class LeaderSession:
         self._in_flight_bytes -= size
         assert self._in_flight_bytes >= 0
         if self._waits_for_window:
-            self._wake()
+            self._sender.wake()
 
     # Sending.
 
     def next_frame(self, now_ms: int) -> bytes | Sequence[Payload] | None:
         """Return the next frame, or None. It is a sequence of pieces if some of its batches are sent from a file.
 
-        `wake` is called if more may be due. Raises OSError if a log cannot be read.
+        The sender is woken if more may be due. Raises OSError if a log cannot be read.
         """
         limits = self._limits
         self._is_holding_records = False
@@ -437,7 +448,7 @@ class LeaderSession:
         if not rows and not self._refusals and not self._echo_due:
             return None
         if self._queue:
-            self._wake()
+            self._sender.wake()
         if payload:
             self._awaits_acknowledgement = limits.frame_bytes - remaining_bytes < SMALL_FRAME_BYTES
         payload.insert(0, self._header(rows))
@@ -484,8 +495,9 @@ class LeaderSession:
             self._cancel(subscription, Refusal.LEADER_DAMAGED if log.damage() else Refusal.MISSED_PURGE, now_ms)
             return 0
         if subscription.data_due and not subscription.is_loading:
-            is_in_sync = self.broker_id in subscription.role.isr.maximal
-            throttles = () if is_in_sync else self._throttles(partition.topic, partition.partition, self.broker_id)
+            throttles: tuple[TokenBucket, ...] = ()
+            if self.broker_id not in subscription.role.isr.maximal:
+                throttles = self._replicas.throttles(partition.topic, partition.partition, self.broker_id)
             pause_ms = max([throttle.deficit_ms(now_ms) for throttle in throttles]) if throttles else 0
             for throttle in throttles:
                 # A bucket is charged after the read, so read only one second's worth.
@@ -504,7 +516,7 @@ class LeaderSession:
                     return 0
                 except Unreadable as error:
                     # The follower retries until the damage is repaired. Its other partitions are not affected.
-                    self._on_failure(error)
+                    self._replicas.on_storage_error(error)
                     self._cancel(subscription, Refusal.LEADER_DAMAGED, now_ms)
                     return 0
                 size = len(result.data)
@@ -541,7 +553,7 @@ class LeaderSession:
             max_bytes,
             partition.log.log_end_offset,
             min_one_batch=min_one_batch,
-            on_failure=self._on_failure,
+            on_failure=self._replicas.on_storage_error,
             verify=start < subscription.verify_until or start < partition.log.high_watermark,
         )
 

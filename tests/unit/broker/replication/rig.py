@@ -1,9 +1,11 @@
 """Replicas of one partition on real logs, connected by real sessions whose frames the test delivers."""
 
 from pathlib import Path
+from types import SimpleNamespace
 
 from broker.log.config import LogConfig
 from broker.log.files import FileCache
+from broker.quotas.backpressure import Backpressure
 from broker.quotas.token_bucket import TokenBucket
 from broker.replication.config import ReplicationConfig
 from broker.replication.follower_session import FollowerSession
@@ -110,25 +112,34 @@ class Stream:
         self.leader_session = LeaderSession(
             broker_id=follower_id,
             broker_epoch=100 + follower_id,
-            find=lambda key: next((each for each in self.leaders if each.key == key), None),
             limits=SessionLimits(frame_bytes=1 << 16, in_flight_bytes=in_flight_bytes),
-            wake=lambda: self._wake_leader("now"),
-            wake_later=lambda: self._wake_leader("later"),
-            wake_for_high_watermark=lambda: self._wake_leader("later"),
-            call_later_ms=self._pause,
-            throttles=lambda topic, partition, follower: self.throttles,
-            on_failure=self.failures.append,
+            replicas=SimpleNamespace(
+                find=lambda key: next((each for each in self.leaders if each.key == key), None),
+                throttles=lambda topic, partition, follower: self.throttles,
+                on_storage_error=self.failures.append,
+            ),
+            sender=SimpleNamespace(
+                wake=lambda: self._wake_leader("now"),
+                wake_later=lambda: self._wake_leader("later"),
+                wake_for_high_watermark=lambda: self._wake_leader("later"),
+            ),
+            clock=SimpleNamespace(call_later_ms=self._pause),
         )
         self.follower_session = FollowerSession(
             leader_id=leader_id,
             broker_id=follower_id,
             broker_epoch=100 + follower_id,
-            wake=self._wake_follower,
-            request_sync=self.unsynced.append,
-            retry_later=self.retries.append,
-            retry_after=lambda key, job: self.retries.append(key),
-            on_bad_batches=lambda partition, error: self.bad_batches.append((partition, error.code)),
-            on_damage=lambda error: None,
+            link=SimpleNamespace(
+                wake=self._wake_follower,
+                request_sync=self.unsynced.append,
+                retry_later=self.retries.append,
+                retry_after=lambda key, job: self.retries.append(key),
+                on_bad_batches=lambda partition, error: self.bad_batches.append((partition, error.code)),
+                on_damage=lambda error: None,
+            ),
+            clock=ManualClock(),
+            backpressure=Backpressure(),
+            is_disk_full=False,
         )
 
     def follow(self) -> "Stream":

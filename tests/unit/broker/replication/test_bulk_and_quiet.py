@@ -13,7 +13,7 @@ def test_a_quiet_partition_passes_a_window_that_bulk_data_has_filled(tmp_path):
     for partition in (bulk, bulk_follower, quiet, quiet_follower):
         partition.on_image(image(1, 1, isr=(1, 2)), now_ms=0)
     stream = Stream(bulk, bulk_follower, leader_id=1, follower_id=2, in_flight_bytes=200_000).follow()
-    stream.leader_session._find = {bulk.key: bulk, quiet.key: quiet}.get
+    stream.leaders.append(quiet)
     stream.follower_session.follow(quiet_follower)
     stream.pump()
     for _ in range(20):

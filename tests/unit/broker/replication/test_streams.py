@@ -218,7 +218,7 @@ def test_an_invariant_violation_ends_the_process_and_not_only_the_stream(tmp_pat
         def find(key: TopicIdPartition) -> Partition:
             raise AssertionError("a rule is broken")
 
-        leader_streams(net, spawner, replica(tmp_path, 1))._find = find
+        leader_streams(net, spawner, replica(tmp_path, 1)).find = find
         hello = FollowerFrame(
             hello=Hello(broker_id=2, broker_epoch=102), subscribe=[Subscribe(handle=1, topic_id=TOPIC_ID)]
         )
