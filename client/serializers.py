@@ -5,7 +5,7 @@ called for None, which stays Kafka's null.
 """
 
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Generic, Literal, NamedTuple, Protocol, Self, cast, overload
 
 from client.model_json import check_model, dump_model
@@ -53,6 +53,8 @@ class Deserializer(Protocol[T_co]):
 
 
 AnySerializer = Serializer[T] | Callable[[T], bytes | str | None]
+#: One serializer for all topics, or one for each.
+Serializers = AnySerializer[T] | Mapping[str, AnySerializer[T] | None]
 AnyDeserializer = Deserializer[T] | Callable[[bytes], T]
 #: Either kind of serializer or deserializer, as the clients call it.
 Converter = Callable[[Any, SerializationContext], Any]

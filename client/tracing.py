@@ -44,26 +44,31 @@ class Tracing:
         if group_id:
             self._attributes["messaging.consumer.group.name"] = group_id
 
-    def creating(self, topic: str) -> AbstractContextManager[None]:
-        """Return the span in which a record is serialized, and gets its context from `with_context`."""
-        return self._span("create", topic, trace.SpanKind.PRODUCER, {})
+    @contextmanager
+    def creating(self, topic: str, headers: Headers) -> Iterator[Headers]:
+        """Run a block in the span that creates a record, and give it the record's headers with a trace context.
 
-    def with_context(self, headers: Headers) -> Headers:
-        """Add the current context. It replaces that of a record whose headers the program has copied."""
-        carrier: dict[str, str] = {}
-        propagate.inject(carrier)
-        if not carrier:
-            return headers
-        replaced = propagate.get_global_textmap().fields
-        kept = (header for header in headers if header[0] not in replaced)
-        return (*kept, *((name, value.encode()) for name, value in carrier.items()))
+        A context in `headers`, such as one that an outbox has stored, stays as it is, and is the parent of the span.
+        """
+        passed = _context_of(headers) if headers else None
+        has_trace = passed is not None and trace.get_current_span(passed).get_span_context().is_valid
+        parent, links = (passed, _links([context.get_current()])) if has_trace else (None, [])
+        with self._span("create", topic, trace.SpanKind.PRODUCER, {}, links, parent):
+            yield headers if has_trace else _with_current_context(headers)
+
+    def on_send_failed(self, topic: str, headers: Headers, error: BaseException) -> None:
+        """Add a failed span to the trace of a record that was created, but not acknowledged."""
+        with self._span("send", topic, trace.SpanKind.CLIENT, {}, parent=_context_of(headers)):
+            span = trace.get_current_span()
+            span.set_attribute("error.type", type(error).__qualname__)
+            span.set_status(trace.Status(trace.StatusCode.ERROR, f"{type(error).__name__}: {error}"))
 
     @contextmanager
     def processing(self, record: Received) -> Iterator[None]:
         """Run a block in a span that continues the record's trace, and with the record's baggage."""
         attributes = {"messaging.destination.partition.id": str(record.partition), "kafka.offset": record.offset}
         # A record without a context starts a trace. A span around the whole run would collect all records in one.
-        token = context.attach(origin := _context_of(record))
+        token = context.attach(origin := _context_of(record.headers))
         try:
             with self._span("process", record.topic, trace.SpanKind.CONSUMER, attributes, _links([origin])):
                 yield
@@ -74,7 +79,7 @@ class Tracing:
         """Return a span that starts a trace, and has links to the traces of the first records."""
         topics = {record.topic for record in records}
         topic, attributes = topics.pop() if len(topics) == 1 else "", {"messaging.batch.message_count": len(records)}
-        links = _links(map(_context_of, records[:_LINKS_MAX]))
+        links = _links(_context_of(record.headers) for record in records[:_LINKS_MAX])
         return self._span("process", topic, trace.SpanKind.CONSUMER, attributes, links, context.Context())
 
     @contextmanager
@@ -101,8 +106,20 @@ class Tracing:
                 raise
 
 
-def _context_of(record: Received) -> context.Context:
-    carrier = {name: value.decode(errors="replace") for name, value in record.headers if value is not None}
+def _with_current_context(headers: Headers) -> Headers:
+    """Replace what is left of an invalid context, and keep the program's baggage."""
+    carrier: dict[str, str] = {}
+    propagate.inject(carrier)
+    if not carrier:
+        return headers
+    replaced = set(propagate.get_global_textmap().fields) - {"baggage"}
+    kept = [header for header in headers if header[0] not in replaced]
+    names = {name for name, _ in kept}
+    return (*kept, *((name, value.encode()) for name, value in carrier.items() if name not in names))
+
+
+def _context_of(headers: Headers) -> context.Context:
+    carrier = {name: value.decode(errors="replace") for name, value in headers if value is not None}
     return propagate.extract(carrier, context.Context())
 
 

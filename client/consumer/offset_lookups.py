@@ -20,7 +20,7 @@ class OffsetLookups:
     _isolation_level: int
 
     async def partitions_for(self, topic: str, *, timeout_ms: int | None = None) -> TopicMetadata:
-        """Return a topic's metadata. Raises KafkaError."""
+        """Return a topic's metadata. Raises KafkaError, also for a missing topic, which it never creates."""
         check_name("topic", topic)
         deadline = self._cluster.deadline(timeout_ms)
         return await self._cluster.retrying(lambda: self._cluster.topic(topic, deadline), deadline)

@@ -1,15 +1,18 @@
 """Turns the arguments of `send` into a record. It changes no state, so a wrong argument cannot affect other records."""
 
 from collections.abc import Iterable, Mapping
-from typing import Any, Final, Literal
+from typing import TYPE_CHECKING, Any, Final, Literal
 
-from client.arguments import INT64_MAX, check_integer, check_text, wrong_type
+from client.arguments import INT64_MAX, check_integer, check_name, check_text, wrong_type
 from client.config import ClientConfig
 from client.producer.accumulator import record_size
 from client.serializers import Converter, SerializationContext, converter
 from cluster.records.batch import NO_TIMESTAMP
 from cluster.records.record import Headers, RecordFields
 from cluster.seams import Clock
+
+if TYPE_CHECKING:
+    from client.tracing import Tracing
 
 try:
     from cluster.records._codec import prepare_record as prepare_in_c
@@ -27,10 +30,12 @@ _ADVICE: Final = {field: f": pass a {field}_serializer to the Producer, such as 
 class RecordEncoder:
     """Any thread may use it. The constructor raises TypeError."""
 
+    tracing: "Tracing | None" = None
+
     def __init__(self, clock: Clock, key_serializer: object, value_serializer: object) -> None:
         self._clock = clock
-        self._serialize_key = converter("key_serializer", key_serializer, "serialize")
-        self._serialize_value = converter("value_serializer", value_serializer, "serialize")
+        self._serialize_key = _serializer("key", key_serializer)
+        self._serialize_value = _serializer("value", value_serializer)
         self.has_serializer = key_serializer is not None or value_serializer is not None
         #: Whether a record may go into a batch as it is, without `encode`.
         self.is_optional = not self.has_serializer
@@ -59,19 +64,21 @@ class RecordEncoder:
 class TracingEncoder(RecordEncoder):
     """The encoder for enable.tracing=true. The constructor also raises ConfigError."""
 
+    tracing: "Tracing"
+
     def __init__(self, config: ClientConfig, clock: Clock, key_serializer: object, value_serializer: object) -> None:
         # Imported late because it needs an optional package.
         from client.tracing import Tracing
 
         super().__init__(clock, key_serializer, value_serializer)
-        self._tracing = Tracing(config)
+        self.tracing = Tracing(config)
         self.is_optional = False
 
     def encode(
         self, topic: str, key: Any, value: Any, timestamp_ms: int | None, headers: HeaderPairs
     ) -> tuple[RecordFields, int]:
-        with self._tracing.creating(topic):
-            return super().encode(topic, key, value, timestamp_ms, self._tracing.with_context(_encode_headers(headers)))
+        with self.tracing.creating(topic, _encode_headers(headers)) as traced_headers:
+            return super().encode(topic, key, value, timestamp_ms, traced_headers)
 
 
 def prepare_in_python(key: object, value: object, timestamp_ms: int, headers: object) -> tuple[RecordFields, int]:
@@ -79,6 +86,23 @@ def prepare_in_python(key: object, value: object, timestamp_ms: int, headers: ob
     pairs = () if headers == () else _encode_headers(headers)
     record = _to_bytes("key", key, _ADVICE["key"]), _to_bytes("value", value, _ADVICE["value"]), timestamp_ms, pairs
     return record, record_size(record)
+
+
+def _serializer(field: Literal["key", "value"], given: object) -> Converter | None:
+    argument = f"{field}_serializer"
+    if not isinstance(given, Mapping):
+        return converter(argument, given, "serialize")
+    by_topic = {topic: converter(f"{argument}[{topic!r}]", each, "serialize") for topic, each in given.items()}
+    for topic in by_topic:
+        check_name(f"each topic of {argument}", topic)
+
+    def serialize(value: object, context: SerializationContext) -> object:
+        if context.topic not in by_topic:
+            raise ValueError(f"{argument} has no entry for the topic {context.topic!r}: add one, or None for bytes")
+        chosen = by_topic[context.topic]
+        return _to_bytes(field, value, _ADVICE[field]) if chosen is None else chosen(value, context)
+
+    return serialize
 
 
 def _encode_field(

@@ -40,7 +40,7 @@ from client.producer.transactions import (
     Transactions,
     TransactionSettings,
 )
-from client.serializers import AnySerializer, SentKeyT, SentValueT
+from client.serializers import SentKeyT, SentValueT, Serializers
 from client.signals import is_interrupt
 from cluster.config.values import ConfigError
 from cluster.errors import ErrorCode, KafkaError
@@ -56,8 +56,9 @@ class Producer(Generic[SentKeyT, SentValueT]):
     """The producer: `Producer({"bootstrap.servers": "host:9092"})` or `Producer(bootstrap_servers="host:9092")`.
 
     Use it from one event loop, with `async with`. Leaving the block calls `close`, which after Ctrl-C flushes for at
-    most five seconds. Keys and values are bytes or str, unless a serializer converts them. A custom `partitioner`
-    replaces the default one for `send` calls without a partition. The constructor raises ConfigError.
+    most five seconds. Keys and values are bytes or str, unless a serializer converts them. A dict of serializers has
+    one for each topic, or None for a topic that takes bytes. A custom `partitioner` replaces the default one for
+    `send` calls without a partition. The constructor raises ConfigError.
     """
 
     _choose_compression: ChooseCompression | None = None
@@ -67,8 +68,8 @@ class Producer(Generic[SentKeyT, SentValueT]):
         config: Mapping[str, Setting] | None = None,
         /,
         *,
-        key_serializer: AnySerializer[SentKeyT] | None = None,
-        value_serializer: AnySerializer[SentValueT] | None = None,
+        key_serializer: Serializers[SentKeyT] | None = None,
+        value_serializer: Serializers[SentValueT] | None = None,
         partitioner: Partitioner | None = None,
         cluster: Cluster | None = None,
         **settings: Setting,
@@ -89,6 +90,7 @@ class Producer(Generic[SentKeyT, SentValueT]):
                 )
             )
         self._sender = Sender(self._cluster, self._config, self._transactions, self._choose_compression)
+        self._sender.tracing = encoder.tracing
         self._intake = Intake(self._cluster, self._config, encoder, self._sender, self._transactions, partitioner)
         #: The open batches, if they can take the arguments of `send` as they are.
         self._plain_batches = self._sender.open_batches.by_topic if self._intake.skips_prepare else {}
@@ -184,7 +186,10 @@ class Producer(Generic[SentKeyT, SentValueT]):
         return await delivery
 
     async def partitions_for(self, topic: str) -> TopicMetadata:
-        """Return a topic's metadata, waiting up to max.block.ms for it. Raises ClientError."""
+        """Return a topic's metadata, waiting up to max.block.ms for the topic, which it never creates.
+
+        Raises ClientError.
+        """
         check_name("topic", topic)
         return self._cluster.metadata.topics.get(topic) or await self._cluster.wait_for_topic(
             topic, self._deadline(None)

@@ -44,7 +44,7 @@ class DeadLetters:
     async def check_topic(self) -> None:
         """Raise ClientError if a broker says that the topic cannot be used. An unreachable cluster is no error here."""
         try:
-            await self._cluster.wait_for_topic(self.topic, self._cluster.deadline(_CHECK_MS))
+            await self._cluster.wait_for_topic(self.topic, self._cluster.deadline(_CHECK_MS), may_create=True)
         except ClientError as error:
             if error.code in _UNUSABLE:
                 raise error.with_message(f"the dead-letter topic cannot be used: {error.message}") from None

@@ -146,7 +146,7 @@ FAULTS = {
         Fault("any cluster is trusted", Dialer.open, "if endpoint in bootstrap_servers", "if True"),
         Fault("a local copy is trusted", Dialer._connect_or_search, " or is_doubtful", ""),
         Fault("a local copy stands in", Dialer.open, "and reached in others", "and False"),
-        Fault("a refresh creates idle topics", Cluster.refresh, " and names <= self.topics_in_use.needed()", ""),
+        Fault("a refresh creates idle topics", Cluster.refresh, " and names <= self.topics_in_use.creatable()", ""),
         Fault(
             "an outage ends metadata", Cluster.refresh, "response = ", "self.metadata.forget_topics(names); response = "
         ),

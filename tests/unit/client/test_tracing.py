@@ -12,9 +12,12 @@ from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanE
 from opentelemetry.semconv._incubating.attributes import kafka_attributes as kafka
 from opentelemetry.semconv._incubating.attributes import messaging_attributes as messaging
 
-from client import Consumer, Producer, sync
+from client import ClientError, Consumer, Producer, sync
+from cluster.errors import ErrorCode
+from cluster.wire.messages.produce import PRODUCE
 from tests.unit.client.consumer.rig import settings
 from tests.unit.client.fake_cluster import FakeCluster
+from tests.unit.client.producer.rig import refusal, run
 
 
 @pytest.fixture
@@ -83,7 +86,7 @@ def test_each_attempt_of_a_handler_runs_in_the_trace_of_its_send(spans, is_block
             raise LookupError
 
     seen = []
-    requests = exchange(handle, is_blocking=is_blocking, headers={"traceparent": "of a copied record", "own": "1"})
+    requests = exchange(handle, is_blocking=is_blocking, headers={"traceparent": "invalid", "own": "1"})
     created, processed = spans("create orders"), spans("process orders")
     assert [(span.parent, span.kind) for span in created] == [(each, trace.SpanKind.PRODUCER) for each in requests]
     assert [span.parent.span_id for span in processed] == [created[at].context.span_id for at in (0, 0, 1, 2)]
@@ -117,6 +120,59 @@ def test_without_the_setting_there_is_no_header_and_no_span(spans, is_blocking):
     seen = []
     exchange(lambda record: seen.append(record.headers), is_blocking=is_blocking, is_traced=False)
     assert (seen, spans("create orders"), spans("process orders")) == ([()] * 3, [], [])
+
+
+STORED = {"traceparent": f"00-{'a1' * 16}-{'b2' * 8}-01", "baggage": "tenant=outbox;source=row"}
+
+
+@pytest.mark.parametrize("is_blocking", [False, True])
+def test_a_context_that_the_program_has_passed_is_kept(spans, is_blocking):
+    seen = []
+    requests = exchange(lambda record: seen.append(dict(record.headers)), is_blocking=is_blocking, headers=STORED)
+    assert seen == [{name: value.encode() for name, value in STORED.items()}] * 3
+    created = spans("create orders")
+    assert {span.parent.span_id for span in created + spans("process orders")} == {int("b2" * 8, 16)}
+    assert [span.links[0].context for span in created] == requests
+
+
+def test_baggage_is_kept_without_a_traceparent(spans):
+    seen = []
+    exchange(lambda record: seen.append(record.headers), is_blocking=False, headers={"baggage": "a=1"})
+    assert [name for name, _ in seen[0]] == ["baggage", "traceparent"]
+    assert seen[0][0] == ("baggage", b"a=1")
+
+
+@pytest.mark.parametrize("compression", ["none", "gzip"])
+def test_each_failed_send_shows_in_its_own_trace_and_is_still_raised(spans, compression):
+    async def scenario(fake, producer):
+        fake.add_topic("orders")
+        await producer.send_and_wait("orders", b"written")
+        with pytest.raises(ClientError, match="MESSAGE_TOO_LARGE"):
+            await producer.send("orders", bytes(2000))
+        fake.script(PRODUCE, *[refusal(ErrorCode.TOPIC_AUTHORIZATION_FAILED)] * 3)
+        for _ in range(3):
+            await producer.send("orders", b"refused")
+        with pytest.raises(ClientError, match="3 records could not be sent"):
+            await producer.flush()
+
+    run(scenario, enable_tracing=True, max_request_size=1000, linger_ms=5, compression_type=compression)
+    failed = spans("send orders")
+    assert [span.parent.span_id for span in failed] == [span.context.span_id for span in spans("create orders")[1:]]
+    assert [span.status.is_ok for span in failed] == [False] * 4
+    assert "max.request.size" in failed[0].status.description
+    assert failed[1].attributes["error.type"] == "ClientError"
+
+
+def test_a_record_that_is_dropped_unsent_shows_in_its_trace(spans):
+    async def scenario(fake, producer):
+        fake.add_topic("orders")
+        for _ in range(3):
+            await producer.send("orders", b"late")
+        with pytest.raises(ClientError, match="3 records"):
+            await producer.close(timeout_ms=0)
+
+    run(scenario, enable_tracing=True, linger_ms=10_000)
+    assert len(spans("send orders")) == 3
 
 
 def test_only_the_setting_needs_the_package_and_says_how_to_install_it():

@@ -250,11 +250,16 @@ def test_topic_names_are_used_with_a_broker_without_topic_ids() -> None:
     run(scenario, versions={METADATA: range(9)})
 
 
-def test_looking_up_a_missing_topic_raises() -> None:
+def test_looking_up_a_missing_topic_raises_and_does_not_create_it() -> None:
     async def scenario(fake: FakeCluster, consumer: Consumer) -> None:
+        fake.auto_create = True
+        consumer.assign([TopicPartition("assigned", 0)])
+        with pytest.raises(ClientError, match="UNKNOWN_TOPIC_OR_PARTITION absent"):
+            await consumer.end_offsets([TopicPartition("absent", 0)])
         with pytest.raises(ClientError, match="UNKNOWN_TOPIC_OR_PARTITION absent"):
             await consumer.partitions_for("absent")
         fake.add_topic("orders", 4)
         assert len((await consumer.partitions_for("orders")).partitions) == 4
+        assert sorted(fake.topics) == ["assigned", "orders"]
 
-    run(scenario, allow_auto_create_topics=False)
+    run(scenario)

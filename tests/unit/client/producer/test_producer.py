@@ -10,6 +10,7 @@ from client.errors import ClientError
 from client.producer.accumulator import Accumulator
 from client.producer.partitioner import partition_for_key
 from client.producer.producer import Producer, RecordMetadata
+from client.serializers import Json
 from cluster.errors import ErrorCode
 from cluster.records.batch import parse_header
 from cluster.records.compression import CompressionType
@@ -247,6 +248,36 @@ def test_send_can_auto_create_a_topic() -> None:
         fake.auto_create = True
         await producer.send_and_wait("fresh", b"v")
         assert values(fake, "fresh") == [b"v"]
+
+    run(scenario)
+
+
+def test_asking_about_a_topic_does_not_create_it() -> None:
+    async def scenario(fake: FakeCluster, producer: Producer) -> None:
+        fake.auto_create = True
+        with pytest.raises(ClientError, match="misspelt"):
+            await asyncio.gather(producer.partitions_for("misspelt"), producer.send_and_wait("fresh", b"v"))
+        await producer.send_and_wait("later", b"v")
+        assert list(fake.topics) == ["fresh", "later"]
+
+    run(scenario, max_block_ms=100)
+
+
+def test_each_topic_can_have_its_own_serializer() -> None:
+    async def scenario(fake: FakeCluster, _producer: Producer) -> None:
+        serializers = {"orders": Json(), "names": str.upper, "raw": None}
+        for topic in serializers:
+            fake.add_topic(topic)
+        async with Producer(bootstrap_servers=fake.bootstrap_servers, value_serializer=serializers) as producer:
+            for topic in serializers:
+                await producer.send(topic, "tea")
+            with pytest.raises(ValueError, match="value_serializer has no entry for the topic 'other'"):
+                await producer.send("other", "tea")
+            with pytest.raises(TypeError, match="value must be bytes"):
+                await producer.send("raw", {})
+        assert [values(fake, topic) for topic in serializers] == [[b'"tea"'], [b"TEA"], [b"tea"]]
+        with pytest.raises(TypeError, match=r"key_serializer\['orders'\] must be an instance"):
+            Producer(bootstrap_servers=fake.bootstrap_servers, key_serializer={"orders": Json})
 
     run(scenario)
 

@@ -252,10 +252,10 @@ def delay_metadata(producer, delayed, may_answer):
     cluster = producer._client._cluster
     wait_for_topic = cluster.wait_for_topic
 
-    async def wait_longer(name, deadline):
+    async def wait_longer(name, deadline, **options):
         if name == delayed:
             await may_answer.wait()
-        return await wait_for_topic(name, deadline)
+        return await wait_for_topic(name, deadline, **options)
 
     cluster.wait_for_topic = wait_longer
 
