@@ -15,7 +15,6 @@ from cli.cluster.mover import (
     POLL_S,
     Mover,
     PlanOutdated,
-    config_change,
     drained_brokers,
     read_drained,
     replica_sizes,
@@ -31,6 +30,7 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
 from cluster.metadata.balancing import DRAINED_BROKERS, format_broker_list
 from cluster.metadata.replica_plans import Move, Placement, PlanError, plan_balance, plan_drain, plan_replication
+from tools.admin_calls import config_changes
 from tools.reports.machines import machines_of
 
 _MOVES_SHOWN: Final = 20
@@ -228,8 +228,8 @@ async def _undrain(admin: Admin, state: _ClusterState, brokers: Collection[int])
     """Take `brokers` off the list of drained brokers, if the cluster has one. Raises KafkaError."""
     listed = await read_drained(admin, min(state.racks))
     if listed is not None and not listed.isdisjoint(brokers):
-        change = config_change(DRAINED_BROKERS, format_broker_list(listed.difference(brokers)))
-        await admin.alter_configs(ConfigResource(ResourceType.BROKER, ""), [change])
+        changes = config_changes({DRAINED_BROKERS: format_broker_list(listed.difference(brokers))})
+        await admin.alter_configs(ConfigResource(ResourceType.BROKER, ""), changes)
 
 
 async def _read_state(admin: Admin) -> _ClusterState:

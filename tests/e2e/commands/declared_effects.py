@@ -13,7 +13,7 @@ from cli.main import main
 from cluster.errors import ErrorCode
 from tests.e2e.commands.declared_files import draw
 from tests.e2e.harness import wait_for
-from tools.changes.settings import config_changes
+from tools.admin_calls import config_changes
 
 BROKER_DEFAULTS = {
     "log.retention.ms": ["-1", "3600000", "604800000"],

@@ -15,7 +15,7 @@ from blumfeld import ConfigResource, ErrorCode, KafkaError, NewTopic, ResourceTy
 from blumfeld.sync import Admin, Producer, ShareConsumer
 from client.replay_headers import headers_for_group
 from tests.e2e.harness import blumfeld, running_cluster, wait_for
-from tools.changes.settings import config_changes
+from tools.admin_calls import config_changes
 
 pytestmark = pytest.mark.release
 
