@@ -30,8 +30,7 @@ async def give_up_history(admin: Admin) -> None:
         if not (problems := await _store_problems(admin)):
             return
     raise CommandFailed(
-        f"the brokers have not finished within {_WAIT_S} s, and are still working; all need release 0.11.0 or later. "
-        f"One reports: {problems[0]}"
+        f"the brokers have not finished within {_WAIT_S} s, and are still working. One reports: {problems[0]}"
     )
 
 

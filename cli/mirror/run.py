@@ -143,10 +143,8 @@ async def _destination(target: Target) -> AsyncIterator[BackupAdmin]:
         except KafkaError as error:
             raise CommandFailed(f"the destination: {format_error(error)}", exit_code_of(error)) from None
         except NoBackupApis:
-            raise CommandFailed(
-                "the destination is Apache Kafka or an old Blumfeld -> name the source with --from, and a current "
-                "Blumfeld with -b"
-            ) from None
+            advice = "name the source with --from, and Blumfeld with -b"
+            raise CommandFailed(f"the destination is not Blumfeld -> {advice}") from None
         except UncheckedError as error:
             raise CommandFailed(str(error), EXIT_UNDECIDED) from None
         except (MirrorError, BackupError) as error:

@@ -30,7 +30,7 @@ class Outlook:
     replicas: tuple[int, ...]
     #: The replicas whose brokers are in service.
     up: tuple[int, ...]
-    #: The logs as the controllers compare them. Empty for Apache Kafka and releases before 0.3.0, which do not.
+    #: The logs as the controllers compare them. Empty for Apache Kafka, which does not.
     logs: Mapping[int, LogEnd] = field(default_factory=dict)
     #: The log end offsets of all replicas that responded.
     end_offsets: Mapping[int, int] = field(default_factory=dict)
@@ -179,10 +179,4 @@ def _losses(outlook: Outlook) -> list[str]:
         for broker, end in outlook.end_offsets.items()
         if end > kept
     ]
-    logs = {broker: outlook.logs[broker] for broker in outlook.up if broker in outlook.logs}
-    if logs and (outdated := most_complete(logs)) not in without_deleted(logs):
-        losses.append(
-            f"a deletion of records, if a node is older than 0.7.0: broker {outdated} is elected then, and offsets "
-            "are used again -> stop that broker first"
-        )
     return losses

@@ -36,7 +36,7 @@ class AccessChecksAdmin(AdminCalls):
     async def check_access(self, accesses: Sequence[Access], *, timeout_ms: int | None = None) -> list[AccessCheck]:
         """Return how one broker decides each of up to 1,000 accesses.
 
-        Raises KafkaError, with UNSUPPORTED_VERSION if the broker is not Blumfeld or is older than 0.8.0.
+        Raises KafkaError, with UNSUPPORTED_VERSION if the broker is not Blumfeld.
         """
         deadline = self._cluster.deadline(timeout_ms)
         question = AccessQuestion(accesses=[CheckedAccess(**each._asdict()) for each in accesses])
@@ -67,9 +67,7 @@ class AccessChecksAdmin(AdminCalls):
         if response.error_code != ErrorCode.NONE:
             raise failure(response.error_code, _SUBJECT, response.error_message)
         if response.access_answer is None:
-            raise failure(
-                ErrorCode.UNSUPPORTED_VERSION, _SUBJECT, "only brokers of Blumfeld 0.8.0 or later answer them"
-            )
+            raise failure(ErrorCode.UNSUPPORTED_VERSION, _SUBJECT, "only Blumfeld's brokers answer them")
         return list(map(_check, response.access_answer.checks))
 
 
@@ -78,7 +76,7 @@ def _check(result: AccessCheckResult) -> AccessCheck:
 
     def entry(each: DecidingEntry) -> Acl:
         return Acl(
-            resource_type=AclResourceType(each.resource_type or kind),
+            resource_type=AclResourceType(each.resource_type),
             resource_name=each.resource_name,
             pattern_type=PatternType(each.pattern_type),
             principal=each.principal,

@@ -64,8 +64,8 @@ class HistoryAdmin(AdminCalls):
         """Return the newest `limit` (at most 5,000) decisions that match all filters, oldest first.
 
         A partition also matches the decisions about its whole topic. Only what the caller may describe is returned.
-        Raises KafkaError, with UNSUPPORTED_VERSION if the broker is not Blumfeld or is older than 0.3.0. Raises
-        ValueError for a partition without a topic, or a number that is out of range.
+        Raises KafkaError, with UNSUPPORTED_VERSION if the broker is not Blumfeld. Raises ValueError for a partition
+        without a topic, or a number that is out of range.
         """
         if partition is not None and topic is None:
             raise ValueError("a partition needs a topic")
@@ -87,8 +87,7 @@ class HistoryAdmin(AdminCalls):
         async def attempt() -> list[Decision]:
             history = (await self._call(None, request, deadline)).history
             if history is None:
-                detail = "the broker has no history: it is not Blumfeld, or runs a release before 0.3.0"
-                raise failure(ErrorCode.UNSUPPORTED_VERSION, _SUBJECT, detail)
+                raise failure(ErrorCode.UNSUPPORTED_VERSION, _SUBJECT, "the broker has no history: it is not Blumfeld")
             if history.error_code != ErrorCode.NONE:
                 raise failure(history.error_code, _SUBJECT, history.error_message)
             return [_decision(each) for each in history.decisions]

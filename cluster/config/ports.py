@@ -27,11 +27,7 @@ def describe_ports(config: NodeConfig) -> Iterator[str]:
         if link.protocol != "PLAINTEXT":
             protection = _node_security(link)
         elif config.requires_node_key:
-            protection = (
-                "not encrypted; callers present a key that they get from the controllers, but while a broker older "
-                "than "
-                f"0.3.0 is in service, {_anyone(shared.bind.host)} may act as that broker"
-            )
+            protection = "not encrypted; callers present a key that they get from the controllers"
         else:
             protection = f"unprotected: {_anyone(shared.bind.host)} may act as a broker"
         yield f"other nodes reach this broker {location}: {protection}"

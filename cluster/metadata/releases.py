@@ -59,7 +59,7 @@ V0_15: Final = Release("0.15.0", level=19, rules=13)
 RELEASES: Final = (V0_1_FIRST, V0_1, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, V0_9, V0_10, V0_11, V0_14, V0_15)
 CURRENT: Final = RELEASES[-1]
 #: The step of the previous release. Stored data of every release is readable, but no older node may run in the cluster.
-OLDEST_PEER: Final = V0_11
+OLDEST_PEER: Final = V0_14
 
 
 def release_of_level(level: int) -> Release:

@@ -31,5 +31,5 @@ def needing_blumfeld() -> Iterator[None]:
     except KafkaError as error:
         if error.code is not ErrorCode.UNSUPPORTED_VERSION:
             raise
-        message = "Apache Kafka, and Blumfeld before 0.8.0, neither check an access nor list denials"
+        message = "Apache Kafka neither checks an access nor lists denials"
         raise ClientError(error.code, message, advice="search the entries under ACLs for the user") from None

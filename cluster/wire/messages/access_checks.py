@@ -44,5 +44,4 @@ class DecidingEntry(Struct):
     host: str = field("0+")
     operation: int8 = field("0+")
     permission_type: int8 = field("0+")
-    #: 0 from a broker of 0.8.0, whose entries all have the type of the access.
     resource_type: int8 = field("2+", tag=0)

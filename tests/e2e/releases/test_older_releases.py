@@ -11,7 +11,7 @@ from tests.releases import FORMATS, OLD_CODE_MARK, extract
 pytestmark = pytest.mark.release
 
 
-#: 0.10.0, the last release whose nodes are refused.
+#: 0.10.0, the last release whose controllers are refused too.
 REFUSED_RELEASE = FORMATS[9]
 WAYS_FORWARD = "upgrade release by release, or stop all nodes"
 NODES = (1, 2, 3)

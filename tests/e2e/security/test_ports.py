@@ -11,7 +11,6 @@ import grpc
 import pytest
 
 from cluster.net.grpc_net import PEER_KEY
-from cluster.net.peer_releases import DECLARED_PATHS
 from testkit.local.cluster import CONTROLLER_PORT_OFFSET, HOST
 from tests.e2e.harness import Load, wait_for, write_in_a_transaction
 from tests.e2e.security.secured import secured_cluster
@@ -23,7 +22,7 @@ pytestmark = [
     pytest.mark.skipif(sys.platform != "linux", reason="it finds the sockets of processes in /proc"),
 ]
 
-METHODS = [*DECLARED, *DECLARED_PATHS]
+METHODS = list(DECLARED)
 AUTHORITY = Authority()
 NODE = AUTHORITY.issue("kafka")
 MODULE = 'org.apache.kafka.common.security.{} required username="node" password="secret";'

@@ -33,7 +33,7 @@ def test_a_log_that_was_copied_after_all_records_were_deleted_is_not_called_olde
     text = shown((2, 3), {2: (1, 3), 3: (-1, 13)})
     assert "older leader epoch" not in text
     assert "elects: broker 3" in text
-    assert "older than 0.7.0: broker 2 is elected then" in text
+    assert "broker 2 is elected" not in text
 
 
 def test_the_loss_is_unknown_even_if_every_replica_is_up():
