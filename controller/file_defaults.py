@@ -19,7 +19,7 @@ def after_broker_start(context: Context, old: Mapping[str, str], broker_id: int)
     wanted = dict.fromkeys(sorted(_listed(old) - {MIN_INSYNC_REPLICAS})) | passed
     keys = _listed(old) | (wanted.keys() - old.keys())
     if FILE_DEFAULTS not in old:
-        # The bootstrap and the containers of 0.9.0 have copied values from files without listing the keys.
+        # Stored metadata may have values that were copied from files without a list of their keys.
         keys |= {key for key, value in wanted.items() if old.get(key, "").strip().lower() == value}
         if not context.image.topics and old.get(MIN_INSYNC_REPLICAS) == str(context.stamp.min_insync_replicas):
             keys |= wanted.keys() & {MIN_INSYNC_REPLICAS}

@@ -351,7 +351,7 @@ def _new_topic_id(context: Context, position: int) -> Uuid:
 def _colliding_topic(image: MetadataImage, name: str) -> str | None:
     """Return an existing topic whose name collides with `name` in metrics, usually without scanning all topics.
 
-    If there are several, return the last, because the first 0.1.0 (66422b8) does and all controllers must agree.
+    If there are several, return the last, because a stored journal must be decided in the same way at each start.
     """
     wanted = metric_name(name)
     pieces = wanted.split("_")

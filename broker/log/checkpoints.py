@@ -102,7 +102,7 @@ class MetaProperties:
     cluster_id: str
     node_id: int
     directory_id: Uuid
-    #: A random id chosen when the cluster was bootstrapped. None if the first 0.1.0 wrote the file, or the broker
+    #: A random id chosen when the cluster was bootstrapped. None if the file lacks it, or the broker
     #: never served.
     founding_id: Uuid | None = None
     #: The id of the journal that must be replayed before any log is read. None after a clean shutdown.

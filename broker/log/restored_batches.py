@@ -61,7 +61,7 @@ def _check_records(batches: bytearray, header: BatchHeader, position: int) -> No
         read_end_txn_marker(batches, header, position)
     payload = records_payload(batches, header, position)
     if header.record_count == header.last_offset_delta + 1:
-        # This check is fast, but refuses overlong varints, which releases before 0.4.0 have stored.
+        # This check is fast, but refuses overlong varints, which old logs and backups may hold.
         with suppress(KafkaError):
             survey_records(payload, header.record_count)
             return

@@ -76,7 +76,7 @@ def _log_end(partition: Partition | None) -> LogEnd:
     if partition is None:
         return LogEnd(last_epoch=-1, end_offset=-1)
     log = partition.log
-    # 0.6.0 also stored a mere log end offset in `lost_until`.
+    # A stored `lost_until` may be a mere log end offset.
     high_watermark = log.lost_until if log.lost_until > log.log_end_offset else partition.high_watermark
     # A corrupt end is no reason to lead, unless it is known to be committed: it may have no other copy.
     end_offset = min(log.log_end_offset, max(_intact_end_offset(log), high_watermark))

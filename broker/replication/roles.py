@@ -237,7 +237,7 @@ class LeaderRole:
             confirmation.missing = {
                 broker: echo_number
                 for broker, echo_number in confirmation.missing.items()
-                # 0 marks a follower of the first 0.1.0, which cannot echo.
+                # 0 marks a follower that does not support echoes.
                 if broker in self.isr.maximal and broker != self.broker_id and echo_number != 0
             }
             if not confirmation.missing:

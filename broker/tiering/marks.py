@@ -17,7 +17,7 @@ from cluster.metadata.records import ResourceType
 from cluster.metadata.remote_log import COPIES_MARK, RemoteLog
 from cluster.seams import Rng, StoreError
 
-#: A store of release 0.6.0 has no mark, and is recognized by the objects of one of this many partitions.
+#: A store without a mark is recognized by the objects of one of this many partitions.
 _SAMPLES_MAX: Final = 8
 
 

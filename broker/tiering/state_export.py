@@ -161,7 +161,7 @@ class StateExport:
         self._seen_image = image
 
     async def _check_versions(self, image: MetadataImage) -> None:
-        """A history of a release before 0.11.0 has taken no steps, but its metadata may be ahead."""
+        """A stored history may have no steps, although its metadata is ahead."""
         given_up = self._history.given_up
         newest = names.highest_number(await self._bucket.children(names.cluster_directory(image) + names.METADATA))
         if newest > image.offset and not self._history.is_other:
@@ -231,7 +231,7 @@ class StateExport:
         self._groups_due_ms = now_ms + min(PERIOD_MS, self._properties.integer("blumfeld.remote.upload.max.lag.ms"))
 
     async def _announce_points(self, image: MetadataImage) -> None:
-        """Write the empty point before the first offsets. Without any, as after 0.6.0, a restore trusts the latest."""
+        """Write the empty point before the first offsets. Without any point, a restore trusts the latest."""
         cluster = names.cluster_directory(image)
         await self._marks.check()
         if not await self._bucket.children(cluster + names.GROUPS):

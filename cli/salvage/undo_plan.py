@@ -20,7 +20,7 @@ class Plan(NamedTuple):
     is_topic_living: bool
     #: Whether the directories of all brokers were read.
     has_all_brokers: bool
-    #: False if a release before 0.10.0 has deleted the records.
+    #: False if the records were deleted without a note of their offsets.
     has_notes: bool
     #: That of the old topic, or 0 if it is unknown.
     replication_factor: int
@@ -76,7 +76,7 @@ class Plan(NamedTuple):
         if start_offset <= log.erased_offset or self.has_all_brokers:
             return ""
         for copy in log.copies:
-            # Before 0.10.0, a follower did not note the expired records in its first segment.
+            # Without notes, a follower does not know of the expired records in its first segment.
             would_know = copy.living and (self.has_notes or copy.living.segments[0].base_offset == start_offset)
             if copy.segments or copy.notes or would_know:
                 return ""

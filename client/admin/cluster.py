@@ -103,7 +103,7 @@ class LogDir:
     strays: tuple[str, ...] = ()
     #: Why the broker has no log for some of its replicas. Empty if it has all, and from Apache Kafka.
     offline_problem: str = ""
-    #: The size of the deleted segments that are set aside, and give way to other data. None before Blumfeld 0.10.0.
+    #: The size of the deleted segments that are set aside, and give way to other data. None from Apache Kafka.
     set_aside_bytes: int | None = None
     #: Only Blumfeld reports damage.
     damage: tuple[DamagedOffsets, ...] = ()
@@ -125,7 +125,7 @@ class LogDir:
     #: Which of the broker's certificates and their CAs expires first, and when. Only Blumfeld reports that.
     certificate: str = ""
     certificate_expiry_ms: int | None = None
-    #: From when that certificate is overdue for renewal. None before Blumfeld 0.8.0.
+    #: From when that certificate is overdue for renewal.
     certificate_warning_ms: int | None = None
     #: Settings that differ between brokers, and overdue retention or compaction: each description with its cure.
     notices: Mapping[str, str] = field(default_factory=dict)

@@ -60,7 +60,7 @@ def _convert(value: Any, hint: Any) -> object:
         _require(isinstance(value, Mapping))
         return dict(zip(_convert_all(value.keys(), parts[0]), _convert_all(value.values(), parts[1]), strict=True))
     if isinstance(origin, type) and issubclass(origin, Iterable) and len(parts) == 1:
-        # An empty string has always worked as an empty list.
+        # An empty string counts as an empty list.
         _require(value == "" if isinstance(value, str | bytes) else isinstance(value, Iterable))
         return _convert_all(value if isinstance(value, Collection) else list(value), parts[0])
     if hint in (str, NoneType):

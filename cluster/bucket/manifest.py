@@ -91,7 +91,7 @@ class RemoteManifest(NamedTuple):
     epochs: tuple[EpochStart, ...] = ()
     #: Sorted, and without overlap. Offsets between two of them were lost before their upload.
     entries: tuple[Entry, ...] = ()
-    #: A restore writes their markers. A manifest that is rebuilt, or is of a release before 0.9.0, names none.
+    #: A restore writes their markers. A manifest that is rebuilt, or lacks the field, names none.
     unmarked: tuple[UnmarkedTxn, ...] = ()
 
     @property

@@ -15,7 +15,7 @@
     CLUSTER/marks/MARK                                         identifies the store
 
 A STEM is the sequence of the commit, or the number of the point or step, that is to introduce the object, and a random
-part. So no name is used twice. Since 0.7.0, the STEM of a manifest ends with `_MARK`.
+part. So no name is used twice. The STEM of a new manifest ends with `_MARK`.
 """
 
 import hashlib
@@ -111,7 +111,7 @@ def new_manifest(directory: str, sequence: int, unique: Uuid, mark: str) -> str:
 
 
 def mark_of(manifest: str) -> str:
-    """Return the mark of the store that got a manifest, or an empty string for a manifest of release 0.6.0."""
+    """Return the mark of the store that got a manifest, or an empty string if its name has none."""
     return manifest.rpartition("/")[2].partition("_")[2]
 
 

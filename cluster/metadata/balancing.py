@@ -74,7 +74,7 @@ def _dynamic_text(image: MetadataImage, key: str) -> str | None:
 
 def _dynamic_value(image: MetadataImage, key: str, fallback: int) -> int:
     text = _dynamic_text(image, key)
-    # Release 0.1.0 (a4c0d31) does not know these keys, and stores any value for them.
+    # Rules that do not know these keys have stored any value for them.
     with suppress(ConfigError):
         if text is not None and isinstance(value := BROKER_KEYS[key].parse(text), int):
             return value

@@ -119,7 +119,7 @@ class UnfenceBroker(CommandOf[Done]):
 class AnnounceController(CommandOf[Done]):
     """Record in the history of decisions that a controller has become active.
 
-    It changes no metadata, so it is safe that controllers before 0.3.0 reject it.
+    It changes no metadata.
     """
 
     controller_id: int
@@ -325,7 +325,7 @@ class ElectLeaders(CommandOf[LeadersElected]):
     logs: tuple[BrokerLogs, ...] = ()
     #: Whether an unclean election needs the topic's `unclean.leader.election.enable`, or its last known leader.
     only_where_allowed: bool = False
-    #: From 0.8.0 on: the member of the ISR or the ELR that a preferred election takes, instead of the first replica.
+    #: The member of the ISR or the ELR that a preferred election takes, instead of the first replica.
     successor: int | None = None
 
 
@@ -463,7 +463,7 @@ class AlterRemoteLogs(CommandOf[Outcomes]):
     partitions: tuple[RemoteLogAlteration, ...]
 
 
-#: Commands that the first 0.1.0 (66422b8) does not support, and the error message while such a node is in the cluster.
+#: The commands that the first rules reject, and their error message.
 SECURITY_COMMANDS: Final = (CreateAcls, DeleteAcls, AlterScramCredentials, AlterClientQuotas)
 SECURITY_UNSUPPORTED: Final = (
     "a node still runs the first release 0.1.0, which does not support users, ACLs or quotas: upgrade it first"

@@ -4,8 +4,8 @@ from typing import Final, NamedTuple
 
 from cluster.metadata.releases import CURRENT, V0_1, V0_3, V0_7, Release
 
-#: The version of the transaction protocol (KIP-890). Level 1: coordinator records may have fields that the first 0.1.0
-#: skips. Level 2: each transaction has its own producer epoch, and partitions are added to it on their first write.
+#: The version of the transaction protocol (KIP-890). Level 1: coordinator records may have tagged fields. Level 2:
+#: each transaction has its own producer epoch, and partitions are added to it on their first write.
 TRANSACTION_VERSION: Final = "transaction.version"
 #: Tools show this level as the version of the cluster, and set it with all others (`--release-version`). It changes
 #: nothing here. Kafka calls 29 4.2-IV1, 30 4.3-IV0 and 33 4.4-IV2.

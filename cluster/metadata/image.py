@@ -67,7 +67,7 @@ class BrokerImage:
     #: A fenced broker is neither a leader nor an ISR member.
     fenced: bool
     in_controlled_shutdown: bool
-    #: None if the broker runs the first 0.1.0 (66422b8), which does not report the id.
+    #: None if the stored registration lacks the id.
     directory_id: Uuid | None = None
     #: The broker epoch at which this log directory replaced a previous one, or 0 if no such loss is of interest.
     directory_epoch: int = 0
@@ -122,7 +122,7 @@ class PartitionImage:
     is_automatic_move: bool = False
     #: None unless the partition is or was tiered.
     remote: RemoteLog | None = None
-    #: While there is no leader, the broker that led last. Snapshots of earlier releases lack it.
+    #: While there is no leader, the broker that led last. A stored snapshot may lack it.
     last_leader: int | None = None
 
     @property
@@ -204,7 +204,7 @@ class MetadataImage:
 
     @property
     def transaction_version(self) -> int:
-        """The level of `transaction.version`. Clusters created by the first 0.1.0 have 0 until it is raised."""
+        """The level of `transaction.version`. A cluster whose bootstrap set none has 0 until it is raised."""
         return self.features.get(TRANSACTION_VERSION, 0)
 
     def feature_level(self, name: str) -> int:
@@ -213,7 +213,7 @@ class MetadataImage:
 
     @property
     def has_security(self) -> bool:
-        """Whether the image has ACLs, SCRAM credentials or quotas, which the first 0.1.0 cannot read."""
+        """Whether the image has ACLs, SCRAM credentials or quotas."""
         return bool(self.acls or self.scram_credentials or self.client_quotas)
 
     def supports(self, level: int) -> bool:

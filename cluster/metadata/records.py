@@ -68,7 +68,7 @@ class ClusterRecord:
     """The first record of a cluster.
 
     `founding_id` is generated at every bootstrap, so it distinguishes clusters that were created with the same cluster
-    id. It is None if the first 0.1.0 (66422b8) created the cluster.
+    id. It is None if the bootstrap chose none.
     """
 
     cluster_id: str

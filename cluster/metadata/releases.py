@@ -21,9 +21,9 @@ class Release(NamedTuple):
     rules: int
 
 
-#: The first 0.1.0 (66422b8).
+#: The first of the two releases that were named 0.1.0.
 V0_1_FIRST: Final = Release("0.1.0", level=1, rules=0)
-#: The second 0.1.0 (a4c0d31): Kafka's validation and error codes, `transaction.version`, users, ACLs and quotas.
+#: Kafka's validation and error codes, `transaction.version`, users, ACLs and quotas.
 V0_1: Final = Release("0.1.0", level=4, rules=3)
 #: Batches of up to 100 MiB, keys between brokers, share and Streams groups, reports of logs for unclean elections,
 #: automatic balancing, changes of the voters, and restores.

@@ -74,7 +74,7 @@ class ControllerSnapshot:
     clients: tuple[ClientSnapshot, ...]
     #: Oldest first.
     history: tuple[HistoryBlock, ...] = ()
-    #: `Stamp.rules` of the last command. None from releases before 0.8.0.
+    #: `Stamp.rules` of the last command. None if the snapshot lacks it.
     rules: int | None = None
 
 

@@ -10,7 +10,7 @@ typedef struct {
     const uint8_t *at, *end;
 } Reader;
 
-/* Return false for malformed input. Releases before 0.4.0 stored any number of 64 bits. */
+/* Return false for malformed input. Stored records may have any number of 64 bits. */
 static inline bool read_varint(Reader *reader, int64_t *value)
 {
     uint64_t zigzag = 0;

@@ -191,7 +191,7 @@ def _shares(
     drained = listed_brokers(image, DRAINED_BROKERS)
     racks = {broker_id: broker.rack for broker_id, broker in image.brokers.items() if broker_id not in drained}
     needed = {name: min_insync_replicas(image, name, 1) for name in image.topic_ids}
-    # While min.insync.replicas exceeds the number of replicas, a leader of release 0.3 waits for the added one.
+    # A partition with one replica, or with fewer than min.insync.replicas, stays where it is.
     eligible = {
         key
         for key, state in partitions.items()

@@ -75,7 +75,7 @@ class History:
         return tuple(self._blocks)
 
     def restore(self, blocks: Iterable[HistoryBlock]) -> None:
-        """Replace the history. The snapshots of releases before 0.3.0 have no blocks."""
+        """Replace the history. A snapshot may have no blocks."""
         self._blocks.clear()
         self._queue.clear()
         self._event_count = self._size_bytes = self.queued_records = 0
@@ -143,7 +143,7 @@ class HistorySearch:
             (query.partition is None or event.partition in (None, query.partition))
             and query.node_id in (None, event.node_id)
             and self._is_selected(event.scope)
-            # These events are stored, as they are by 0.10.0, but nobody has changed a setting.
+            # These events are stored, but nobody has changed a setting.
             and not is_state_key(event.text.partition(": ")[2])
         )
 

@@ -178,7 +178,7 @@ class StreamTransport:
         return []
 
     def announced_address(self, peer: int) -> Endpoint | None:
-        """Return the address that `peer` gives for itself, or None if it is not connected or is older than 0.3.0."""
+        """Return the address that `peer` gives for itself, or None if it is not connected or gives none."""
         if peer == self._node_id:
             return self._configured[peer]
         inbox = self._inboxes.get(peer)

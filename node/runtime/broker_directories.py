@@ -142,7 +142,7 @@ def _remembered_in(directory: Path) -> dict[int, str]:
 
 
 def _broker_entries(directory: Path) -> dict[int, Path]:
-    """`broker.ID` is a further broker's directory, or the symbolic link to it that releases before 0.7.0 made."""
+    """`broker.ID` is a further broker's directory, or a symbolic link to it."""
     return {int(entry.suffix[1:]): entry for entry in directory.glob("broker.*") if entry.suffix[1:].isdecimal()}
 
 

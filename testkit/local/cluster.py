@@ -130,7 +130,7 @@ class LocalCluster:
     rest_proxy_url: str | None = None
     #: Whether `up` found no directory or an empty one, which `down --purge` may therefore empty.
     owns_directory: bool = False
-    #: Whether `up` created the directory, which `down --purge` may therefore delete. Release 0.12.0 did not record it.
+    #: Whether `up` created the directory, which `down --purge` may therefore delete.
     created_directory: bool = False
 
     @property
@@ -252,7 +252,7 @@ def reconfigure_node(node: LocalNode, settings: Mapping[str, str]) -> None:
 
 
 def add_missing_leases(nodes: Sequence[LocalNode]) -> None:
-    """Releases before 0.10.0 wrote no lease, because their default was that of a local cluster."""
+    """A node whose file sets no lease would get the default, which is too long for a local cluster."""
     for node in nodes:
         if node.settings().keys().isdisjoint(_LEASE):
             reconfigure_node(node, _LEASE)
@@ -337,7 +337,7 @@ def write_properties(node: LocalNode, values: Mapping[str, str]) -> None:
 
 
 def _migrate_absolute_paths(node: LocalNode, directory: Path) -> None:
-    """Convert the absolute paths that the first 0.1.0 wrote. `directory` is the node's directory as recorded then."""
+    """Make the absolute paths in a node's file relative. `directory` is the node's directory as it is recorded."""
     if not directory.is_absolute():
         return
     values = parse_properties(node.properties_file.read_bytes(), str(node.properties_file))

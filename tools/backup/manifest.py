@@ -24,7 +24,7 @@ from cluster.metadata.topic_names import INTERNAL_TOPICS
 T = TypeVar("T")
 
 FORMAT: Final = 1
-#: The format of a backup that lacks partitions. Release 0.3 refuses it, because it would call it complete.
+#: The format of a backup that lacks partitions. A reader of format 1 would call it complete.
 PARTIAL_FORMAT: Final = 2
 MAGIC: Final = b"blumfeld-backup "
 BATCH_FILE_NAME: Final = re.compile(r"[0-9a-f]{24}\.log")
@@ -91,7 +91,7 @@ class Manifest:
     #: The partitions that lack records which a group has yet to read, because they were deleted during the run.
     overtaken: frozenset[TopicPartition] = frozenset()
     #: Whether the cluster had a replay ledger that is left out, or that is older than the other topics.
-    #: None in the backups of releases before 0.10.0.
+    #: None if the manifest lacks them.
     lacks_replays: bool | None = False
     #: The topic configs whose defaults the metadata lacks: those of the brokers' files, and the built-in retention.
     file_defaults: Mapping[str, str] = field(default_factory=dict)

@@ -65,7 +65,7 @@ class Mirror:
         self._report = report
         self._metadata = metadata = ForeignMetadata(source, self._needs_config)
         metadata.has_group_configs = True
-        #: Whether a release before 0.10.0 has mirrored the replay ledger as a topic.
+        #: Whether the destination has the replay ledger as a mirrored topic.
         self._mirrors_replay_ledger = False
         self._ledger = ledger = Ledger(destination)
         self._topics = TopicCopies(

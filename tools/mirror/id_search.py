@@ -34,7 +34,7 @@ class _Searched(NamedTuple):
     digest: str
     #: The ids that those records do have, or None if they are too many. They spare a new search for another set.
     ids: list[str] | None
-    #: Releases before 0.12.0 skipped keys and values of 8 bytes, and did not write this field.
+    #: A stored search without this field has skipped keys and values of 8 bytes.
     has_longs: bool = False
 
     def extended(self, offset: int, found: set[str]) -> "_Searched":

@@ -31,7 +31,7 @@ class MirroredReplays:
         """Raises BackupError and KafkaError."""
         if (ledger := source.topic(REPLAY_LEDGER)) is None:
             return
-        # Releases before 0.10.0 have mirrored the ledger like any topic. It takes entries once it is switched.
+        # A ledger that is itself a mirrored topic takes entries only once it is switched.
         if is_read_only((await self._destination.export_metadata())[1].mirror_state(REPLAY_LEDGER)):
             return
         entries = LedgerEntries()

@@ -1,6 +1,6 @@
 """Checks the configs of a topic that asks for tiered storage, against this broker's defaults. No I/O.
 
-Differs from Kafka: a broker without a store accepts any of them, as earlier releases did. Source: KIP-405, KIP-950.
+Differs from Kafka: a broker without a store accepts any of them. Source: KIP-405, KIP-950.
 """
 
 from collections.abc import Callable, Mapping

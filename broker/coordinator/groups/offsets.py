@@ -36,7 +36,7 @@ class CommittedOffset(NamedTuple):
     commit_ms: int
     #: A fixed expiration time, which old clients may request. With NONE the configured retention applies.
     expire_ms: int = NONE
-    #: Tells the topic from a later one with its name. None in the offsets that releases before 0.10.0 stored.
+    #: Tells the topic from a later one with its name. None if the stored offset lacks it.
     topic_id: Uuid | None = None
 
     def belongs_to(self, topic_id: Uuid | None) -> bool:

@@ -44,7 +44,7 @@ class Contents(NamedTuple):
     clean_epoch: int | None = None
     #: For how long brokers had run on this log directory.
     running_ms: int = 0
-    #: The running time up to which the scrubber had read all files that were due. None before 0.10.0.
+    #: The running time up to which the scrubber had read all files that were due. None if it is not stored.
     scrubbed_until_ms: int | None = None
 
 

@@ -53,7 +53,7 @@ class Timestamps(NamedTuple):
     largest: int
     #: The last offset of the first batch with the largest timestamp.
     offset_of_largest: int
-    #: False if the header of that batch may understate its records, which the first 0.1.0 has accepted.
+    #: False if the header of that batch may understate its records, as in an imported log.
     is_exact: bool
 
 

@@ -22,7 +22,7 @@ class SealedSegment(NamedTuple):
     index_bytes: int = 0
     first_timestamp: int = NO_TIMESTAMP
     max_timestamp: int = NO_TIMESTAMP
-    #: Whether it ends in an unneeded empty batch. Releases before 0.3.0 left one in each segment.
+    #: Whether it ends in an unneeded empty batch. An imported log may have one in each segment.
     ends_in_empty_batch: bool = False
 
 

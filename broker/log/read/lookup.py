@@ -119,7 +119,7 @@ def _largest_of_batch(segment: Segment, position: int, header: BatchHeader, offs
     records = _readable_records(segment, position, header)
     if not records:
         return TimestampOffset(header.last_offset, header.latest_timestamp)
-    # Use the records' timestamps. In logs of the first 0.1.0, the header's value came from the producer unchecked.
+    # Use the records' timestamps. In an imported log, the header's value may be the producer's, unchecked.
     newest = max([each for each in records if each.offset >= offset_min], key=lambda each: each.timestamp, default=None)
     return None if newest is None else TimestampOffset(newest.offset, newest.timestamp)
 

@@ -715,6 +715,6 @@ class Segment:
             self.rebuild_indexes()
 
     def _latest_at_end(self) -> int:
-        """Return the latest timestamp after the last index entry. Indexes of the first 0.1.0 may understate it."""
+        """Return the latest timestamp after the last index entry. An imported index may understate it."""
         headers = self.walk(*self._start_for(self.base_offset + RELATIVE_MAX))
         return max((header.latest_timestamp for _, header in headers), default=NO_TIMESTAMP)

@@ -90,11 +90,11 @@ class DescribeLogDirsResult(Struct):
     certificate: str = field("2+", tag=PRIVATE_TAG + 10)
     #: Why the broker has no log for some of its replicas, or empty.
     offline_problem: str = field("2+", tag=PRIVATE_TAG + 11)
-    #: From when `certificate` causes warnings. 0 from brokers before 0.8.0.
+    #: From when `certificate` causes warnings.
     certificate_warning_ms: int64 = field("2+", tag=PRIVATE_TAG + 12)
     #: Sent to the same clients: settings that differ between brokers, and overdue retention or compaction.
     notices: Array[DescribeLogDirsNotice] = field("2+", tag=PRIVATE_TAG + 13)
-    #: Sent to the same clients, from 0.10.0 on: the size of the segments that are set aside.
+    #: Sent to the same clients: the size of the segments that are set aside.
     set_aside_bytes: int64 = field("2+", tag=PRIVATE_TAG + 14, default=-1)
     #: Sent to the same clients: the offsets of the requested partitions that an operator has given up.
     given_up: Array[DescribeLogDirsDamage] = field("2+", tag=PRIVATE_TAG + 15)

@@ -116,7 +116,7 @@ class ShareCounts(Struct):
     held: int64 = field("0+")
     #: The records that were rejected or reached the delivery limit, since the start offset was last set.
     given_up: int64 = field("0+")
-    #: The records whose retry delay has not ended. It is tagged, because release 0.3.0 does not know it.
+    #: The records whose retry delay has not ended.
     delayed: int64 = field("0+", tag=0)
     #: The unfinished offsets that retention has removed, since the start offset was last set.
     expired: int64 = field("0+", tag=1)

@@ -31,8 +31,7 @@ class StateBatch(Struct):
     last_offset: int64 = field("0+")
     delivery_state: int8 = field("0+")
     delivery_count: int16 = field("0+")
-    #: Blumfeld-specific: the wall time before which available records are not delivered, or 0. Release 0.3.0
-    #: skips it, and delivers the records at once.
+    #: Blumfeld-specific: the wall time before which available records are not delivered, or 0.
     retry_timestamp: int64 = field("0+", tag=PRIVATE_TAG)
 
 
