@@ -39,7 +39,7 @@ class _ClusterSpec:
 
     def __repr__(self) -> str:
         words = [f"nodes={self.nodes}", *(f"{key}={value}" for key, value in self.settings.items())]
-        return " ".join([*words, *["faults"] * bool(self.faults), *["secure"] * self.secure])
+        return " ".join([*words, *(name for name in ("faults", "secure") if getattr(self, name))])
 
 
 class _Run:
@@ -279,9 +279,10 @@ def pytest_runtest_makereport(item: pytest.Item, call: "pytest.CallInfo[None]") 
     if call.when == "setup":
         _test_start_times[item] = call.start
     run = _runs[item.config]
-    for secured in run.secured_clusters() if report.failed else ():
-        if denials := secured.report():
-            report.sections.append(("denials during the test", denials))
+    if report.failed:
+        for secured in run.secured_clusters():
+            if denials := secured.report():
+                report.sections.append(("denials during the test", denials))
     if call.when == "teardown":
         # The test's own fixtures may have needed its users until now.
         _restore_clusters(item, [secured.remove_grants for secured in run.secured_clusters()])
@@ -315,7 +316,9 @@ def pytest_runtest_teardown(item: pytest.Item) -> None:
 
 def _restore_clusters(item: pytest.Item, steps: list[Callable[[], None]]) -> None:
     run = _runs[item.config]
-    for step in () if run.is_broken else steps:
+    if run.is_broken:
+        return
+    for step in steps:
         try:
             step()
         except Exception as error:

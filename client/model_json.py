@@ -58,9 +58,10 @@ def _difference(sent: Any, read: Any, *, is_root: bool = False) -> tuple[object,
     parts: list[tuple[object, Any, Any]]
     if hasattr(type(read), "model_fields") and isinstance(sent, type(read)):
         # Only the root is written by its own class. Below it, pydantic omits the fields that a subclass adds.
-        for name, field in () if is_root else type(sent).model_fields.items():
-            if not field.exclude and not hasattr(read, name):
-                return (name,)
+        if not is_root:
+            for name, field in type(sent).model_fields.items():
+                if not field.exclude and not hasattr(read, name):
+                    return (name,)
         names = [name for name, field in type(read).model_fields.items() if not field.exclude]
         parts = [(name, getattr(sent, name, None), getattr(read, name)) for name in names]
         parts += [(name, each, getattr(read, name, None)) for name, each in (sent.model_extra or {}).items()]

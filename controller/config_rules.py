@@ -45,7 +45,7 @@ _STATIC_UNDER_RULES_0: Final = frozenset(
     )
 )
 
-#: The bounds of group keys under the rules before `V0_3`. Under later rules, each broker checks its own configured bounds.
+#: The bounds of group keys under the rules before `V0_3`. Otherwise each broker checks its own configured bounds.
 _BOUNDS_BEFORE_0_3: Final = {
     "share.delivery.count.limit": (2, 10),
     "share.heartbeat.interval.ms": (5000, 15_000),

@@ -42,7 +42,9 @@ def _values_of_files(context: Context, starting_id: int | None = None) -> dict[s
         return {}
     texts: dict[str, list[str | None]] = {}
     for broker in context.image.brokers.values():
-        for each in broker.setup.defaults if broker.setup else ():
+        if not broker.setup:
+            continue
+        for each in broker.setup.defaults:
             # The absence of a broker must neither weaken what a write needs, nor give up that broker's records.
             is_protection = each.key == MIN_INSYNC_REPLICAS or (each.key, each.value) == (UNCLEAN_ELECTION, "false")
             if not broker.fenced or broker.broker_id == starting_id or is_protection:

@@ -70,7 +70,7 @@ class Run:
         return {
             "image": self._image,
             "environment": self._life.variables(name, is_edited=self._is_edited),
-            "volumes": [f"{name}:{self._services[name].volume}"] * (name in self._life.volumes),
+            "volumes": [f"{name}:{self._services[name].volume}"] if name in self._life.volumes else [],
         }
 
     def _serves(self, label: str) -> bool:

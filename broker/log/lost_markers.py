@@ -45,7 +45,9 @@ class LostMarkers:
     def _find_next_markers(self) -> Iterator[Step]:
         log, offset = self._log, self._offsets.stop
         for segment in log.segments.from_offset(offset):
-            for item in read_batches(segment, log.epochs, offset) if self._open else ():
+            if not self._open:
+                continue
+            for item in read_batches(segment, log.epochs, offset):
                 if not isinstance(item, Batch):
                     yield None if isinstance(item, Damage) else item
                 elif item.header.is_control and item.header.base_offset >= offset:

@@ -247,13 +247,14 @@ class LogMaintenance:
             if self._storage.is_short_of_space:
                 await self._reclaim_space(pacer)
             full, rolls = self._replicas.storage.full_disks.brokers, 0
-            for partition in self._replicas.leaders() if full else ():
-                if _has_records_on(partition, full):
-                    try:
-                        rolls += self._expire_for_full_replica(partition, may_roll=rolls < ROLLS_MAX)
-                    except OSError as error:
-                        self._replicas.on_storage_error(error)
-                    await pacer.step()
+            if full:
+                for partition in self._replicas.leaders():
+                    if _has_records_on(partition, full):
+                        try:
+                            rolls += self._expire_for_full_replica(partition, may_roll=rolls < ROLLS_MAX)
+                        except OSError as error:
+                            self._replicas.on_storage_error(error)
+                        await pacer.step()
 
     async def _reclaim_space(self, pacer: Pacer) -> None:
         too_large: list[TooLarge] = []

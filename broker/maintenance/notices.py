@@ -121,8 +121,9 @@ def _find_overdue(
                 if is_waiting and _removes_records(log, leads=leads):
                     waiting.append(name)
             else:
-                kinds = ["retention"] * (leads and _is_past_retention(log, time, retention_grace_ms))
-                kinds += ["compaction"] * _is_past_compaction_lag(log, time, compaction_grace_ms)
+                kinds = ["retention"] if leads and _is_past_retention(log, time, retention_grace_ms) else []
+                if _is_past_compaction_lag(log, time, compaction_grace_ms):
+                    kinds.append("compaction")
                 for kind in kinds:
                     late.setdefault((kind, next(_causes(kind, log, time, properties))), []).append(name)
         if budget.spend():

@@ -363,10 +363,11 @@ class Leadership:
     def _advance_high_watermark(self) -> None:
         role, lowest = self.role, self._written_end_offset
         followers, min_isr = role.followers, self.min_isr
-        for broker in self._full_eligible_replicas() if self._full_disks.brokers else ():
-            progress = followers.get(broker)
-            lowest = min(lowest, progress.end_offset if progress and progress.disconnected_since_ms is None else -1)
-            min_isr -= 1
+        if self._full_disks.brokers:
+            for broker in self._full_eligible_replicas():
+                progress = followers.get(broker)
+                lowest = min(lowest, progress.end_offset if progress and progress.disconnected_since_ms is None else -1)
+                min_isr -= 1
         for broker in role.isr.maximal:
             if broker != role.broker_id:
                 progress = followers.get(broker)

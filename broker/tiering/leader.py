@@ -140,10 +140,9 @@ class TieredLeader:
     def problems(self) -> list[str]:
         start_offset = self.partition.tiers.start_offset
         holes = policy.holes(self._committed.manifest, start_offset, self._log.log_start_offset)
-        lost = [
-            f"{offsets_text(hole.start, hole.stop)} are neither local nor in the object store"
-            for hole in (holes if self._committed.sequence == self._remote.sequence else ())
-        ]
+        lost = []
+        if self._committed.sequence == self._remote.sequence:
+            lost = [f"{offsets_text(it.start, it.stop)} are neither local nor in the object store" for it in holes]
         if incomplete := self.scan.incomplete():
             first, last = incomplete[0], incomplete[-1]
             offsets = offsets_text(max(first.base_offset, start_offset), first.next_offset)

@@ -60,8 +60,9 @@ class LedLog:
         """Write those copies of the committed manifest again that are missing or corrupt."""
         await self.marks.check()
         committed = self.committed
-        for name in names.manifest_copies(committed.name) if committed.name else ():
-            await self.repair(name, committed.manifest)
+        if committed.name:
+            for name in names.manifest_copies(committed.name):
+                await self.repair(name, committed.manifest)
 
     async def repair(self, name: str, manifest: RemoteManifest) -> None:
         try:

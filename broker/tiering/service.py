@@ -205,13 +205,14 @@ class Tiering:
         while True:
             await self._clock.sleep_ms(EVICTION_RETRY_MS if failure else EVICTION_MS)
             has_failed, failure = bool(failure), ""
-            for partition in () if self._pending_bytes_max is None else self._replicas.partitions():
-                try:
-                    await self._evict_follower(partition)
-                except StoreError as error:
-                    failure = f"{partition.log.partition}: {error}"
-                except OSError as error:
-                    self._replicas.on_storage_error(error)
+            if self._pending_bytes_max is not None:
+                for partition in self._replicas.partitions():
+                    try:
+                        await self._evict_follower(partition)
+                    except StoreError as error:
+                        failure = f"{partition.log.partition}: {error}"
+                    except OSError as error:
+                        self._replicas.on_storage_error(error)
             if failure and not has_failed:
                 log.warning("the disk is nearly full, but uploaded records stay until they are verified: %s", failure)
 

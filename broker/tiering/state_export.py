@@ -91,8 +91,9 @@ class StateExport:
 
     @property
     def problem(self) -> str:
-        is_outdated = self._given_up != self._history.given_up
-        return self._failure or "the documents of the history that was given up are not replaced yet" * is_outdated
+        if not self._failure and self._given_up != self._history.given_up:
+            return "the documents of the history that was given up are not replaced yet"
+        return self._failure
 
     async def run(self) -> None:
         interval_ms = self._properties.integer("remote.log.manager.task.interval.ms")
@@ -183,7 +184,8 @@ class StateExport:
         return replace(exported, configs=configs)
 
     async def _export_schemas(self, image: MetadataImage) -> None:
-        for partition in self._led(image, SCHEMAS)[:1]:
+        if led := self._led(image, SCHEMAS):
+            partition = led[0]
             role, end_offset = partition.leading().role, partition.log.last_stable_offset(partition.high_watermark)
             version = names.schemas_version(role.leader_epoch, end_offset)
             is_new = version != self._written.get(names.SCHEMAS) and end_offset >= role.epoch_start_offset

@@ -140,12 +140,14 @@ def unused_storage(
             steps = [f"set KAFKA_LOG_DIRS={target}"] if given_directories(given) or point not in volumes else []
             # By the time that somebody reads this, the node has written data.
             move = f"stop the container and move the files of {used[0]}, also hidden ones, to {target}"
-            cure = "; then ".join((*["make the mount writable"] * (not mount.is_writable), move, *steps))
+            cure = ("" if mount.is_writable else "make the mount writable; then ") + "; then ".join((move, *steps))
             is_loss_named = True
             yield f"{text} and ends with this container. To keep the data on that volume, {cure}"
         elif point in volumes and point != _OWN:
             yield text
-    for directory in () if is_loss_named else used:
+    if is_loss_named:
+        return
+    for directory in used:
         if inputs.mount_point(directory) == "/":
             yield (
                 f"{directory} is on no mount, so this node loses its data whenever its container is recreated, as "

@@ -122,7 +122,9 @@ async def _sizes(admin: BackupAdmin) -> dict[TopicPartition, int]:
     sizes: dict[TopicPartition, int] = {}
     brokers = (await admin.describe_cluster()).brokers
     for log_dirs in (await admin.describe_log_dirs([broker.node_id for broker in brokers])).values():
-        for log_dir in () if isinstance(log_dirs, KafkaError) else log_dirs:
+        if isinstance(log_dirs, KafkaError):
+            continue
+        for log_dir in log_dirs:
             for key, replica in log_dir.replicas.items():
                 sizes[key] = max(sizes.get(key, 0), replica.size_bytes)
             for key, tiered in log_dir.tiered.items():
@@ -175,7 +177,9 @@ async def _print_progress(mirror: Mirror) -> None:
         partitions = mirror.partitions.values()
         waiting = sum(not each.is_located for each in partitions)
         line = f"{count(len(partitions), 'partition')}, {format_size(mirror.copied_bytes)} copied, "
-        line += f"lag {count(mirror.lag, 'offset')}" + (f"; unknown for {count(waiting, 'partition')}" * bool(waiting))
+        line += f"lag {count(mirror.lag, 'offset')}" + (
+            f"; unknown for {count(waiting, 'partition')}" if waiting else ""
+        )
         if remaining := mirror.id_search.remaining:
             line += f"; {count(remaining, 'offset')} to search for schema ids"
         if partitions and line != shown:

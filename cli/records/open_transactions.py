@@ -31,7 +31,7 @@ class TransactionCheck:
                 return
             stable = await self._consumer.end_offsets(sorted(self._consumer.assignment & self._ends.keys()))
             held = {key: self._ends[key] for key, end in stable.items() if await self._consumer.position(key) >= end}
-            for problem in describe_held_back(held, stable):
+            if problem := next(iter(describe_held_back(held, stable)), None):
                 advice = "raise --timeout, see blumfeld transaction list, or pass --uncommitted"
                 raise HeldBack(f"the output is incomplete: after {self._timeout_ms / 1000:g} s, {problem} -> {advice}")
         self._quiet_since_ms = self._clock.now_ms()

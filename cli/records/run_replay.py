@@ -80,9 +80,10 @@ async def replay(registry: RegistryTarget, choice: Choice, command: str | None, 
                 steps = run.send(None if pipe is None else pipe.edit)
                 await send(run, steps, lambda sent: f"sent {count(sent, 'record')}")
                 return
-            for before, after, _ in await pipe.changes(await run.samples(_SAMPLES)) if pipe else ():
-                for sign, line in (("-", before), ("+", after)):
-                    echo(f"{sign} {one_line(line[:_SAMPLE_BYTES_MAX].decode(errors='replace'))}")
+            if pipe:
+                for before, after, _ in await pipe.changes(await run.samples(_SAMPLES)):
+                    for sign, line in (("-", before), ("+", after)):
+                        echo(f"{sign} {one_line(line[:_SAMPLE_BYTES_MAX].decode(errors='replace'))}")
             advice = " -> to send them, add --send"
             if run.question is not None:
                 echo(describe_question(run), err=True)

@@ -94,9 +94,10 @@ async def _local_directories(admin: Admin) -> list[Path]:
     for node_id, log_dirs in (await admin.describe_log_dirs()).items():
         if isinstance(log_dirs, KafkaError) and not log_dirs.code.retriable:
             raise log_dirs
-        for path in () if isinstance(log_dirs, KafkaError) else [Path(each.path) for each in log_dirs]:
-            if _broker_of(path, cluster.cluster_id) == node_id:
-                found[node_id] = path
+        if not isinstance(log_dirs, KafkaError):
+            for path in [Path(each.path) for each in log_dirs]:
+                if _broker_of(path, cluster.cluster_id) == node_id:
+                    found[node_id] = path
     advice = "run this command on their machines or in their containers, or name their log directories"
     if not found:
         raise CommandFailed(f"the files of the brokers are not on this machine -> {advice}")

@@ -95,10 +95,11 @@ class ImportSearch:
 
     def _find(self, name: str, importer: Path) -> Path:
         beside = [importer.parent / unquote(name)] if self._type == "JSON" else []
-        for candidate in (*beside, *(each / name for each in self._directories)) if self._type != "AVRO" else ():
-            path = Path(os.path.normpath(candidate))
-            if any(path.is_relative_to(each) for each in self._directories) and os.path.isfile(path):
-                return path
+        if self._type != "AVRO":
+            for candidate in (*beside, *(each / name for each in self._directories)):
+                path = Path(os.path.normpath(candidate))
+                if any(path.is_relative_to(each) for each in self._directories) and os.path.isfile(path):
+                    return path
         own, inner = ([path for path, names in self._defined.items() if name in names[:end]] for end in (1, None))
         if len(found := own or inner) > 1:
             raise click.UsageError(f"both {found[0]} and {found[1]} define {name}: give -I a directory with only one")

@@ -234,5 +234,5 @@ def delete(client: SchemaRegistry, subject: str, version: int | None, *, permane
             raise
     if permanent:
         deleted = client.delete(subject, version, permanent=True)
-    versions = f"version{'s' * (len(deleted) != 1)} {join_ids(deleted)}"
-    echo(f"deleted {versions} of {subject}{' permanently' * permanent}")
+    versions = f"version{'' if len(deleted) == 1 else 's'} {join_ids(deleted)}"
+    echo(f"deleted {versions} of {subject}{' permanently' if permanent else ''}")

@@ -297,21 +297,22 @@ class TransactionAdmin(AdminCalls):
         async def attempt() -> TransactionDescription:
             request = DescribeTransactionsRequest(transactional_ids=[transactional_id])
             response = await self._call_coordinator(coordinator, request, deadline)
-            for each in response.transaction_states:
-                self._check(each.error_code, transactional_id, coordinator)
-                return TransactionDescription(
-                    transactional_id=transactional_id,
-                    state=each.transaction_state,
-                    producer_id=each.producer_id,
-                    producer_epoch=each.producer_epoch,
-                    timeout_ms=each.transaction_timeout_ms,
-                    start_time=each.transaction_start_time_ms if each.transaction_start_time_ms >= 0 else None,
-                    partitions=frozenset(
-                        TopicPartition(topic.topic, number) for topic in each.topics for number in topic.partitions
-                    ),
-                    coordinator=coordinator.node_id if coordinator.node_id is not None else _NONE,
-                )
-            raise failure(ErrorCode.TRANSACTIONAL_ID_NOT_FOUND, transactional_id)
+            if not response.transaction_states:
+                raise failure(ErrorCode.TRANSACTIONAL_ID_NOT_FOUND, transactional_id)
+            found = response.transaction_states[0]
+            self._check(found.error_code, transactional_id, coordinator)
+            return TransactionDescription(
+                transactional_id=transactional_id,
+                state=found.transaction_state,
+                producer_id=found.producer_id,
+                producer_epoch=found.producer_epoch,
+                timeout_ms=found.transaction_timeout_ms,
+                start_time=found.transaction_start_time_ms if found.transaction_start_time_ms >= 0 else None,
+                partitions=frozenset(
+                    TopicPartition(topic.topic, number) for topic in found.topics for number in topic.partitions
+                ),
+                coordinator=coordinator.node_id if coordinator.node_id is not None else _NONE,
+            )
 
         return await self._retrying(attempt, deadline)
 

@@ -60,8 +60,8 @@ async def ask_leaders(
             else:
                 by_leader.setdefault(leader_id, {}).setdefault(partition.topic, {})[partition.partition] = epoch
         await asyncio.gather(*map(ask_leader, by_leader, by_leader.values()))
-        for unresolved in retriable_errors().values():
-            raise unresolved
+        if unresolved := retriable_errors():
+            raise next(iter(unresolved.values()))
 
     changes = SentChanges()
     try:

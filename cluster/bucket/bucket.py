@@ -104,8 +104,9 @@ class Bucket:
         return data
 
     async def write_pages(self, writer: PageWriter) -> None:
-        for name in names.page_copies(writer.name) if writer.content else ():
-            await self.put(name, bytes(writer.content))
+        if writer.content:
+            for name in names.page_copies(writer.name):
+                await self.put(name, bytes(writer.content))
 
     async def read_latest(self, directory: str) -> bytes | None:
         """Return the body with the highest version, or None without any."""

@@ -11,7 +11,7 @@ from crc32c import crc32c
 from cluster.seams import StoreError
 
 FORMAT: Final = 1
-#: The format of a manifest with pages. A reader without pages refuses it, and so never takes their segments for garbage.
+#: The format of a manifest with pages. A reader without pages refuses it, and never takes their segments for garbage.
 PAGED_FORMAT: Final = 2
 _HEADER: Final = re.compile(rb"blumfeld ([0-9]{1,9}) ([0-9a-f]{8}) ([^\n]{1,1024})\n")
 

@@ -61,7 +61,7 @@ def check_open_listeners(properties: BrokerProperties, listeners: Listeners, oth
     settings = [*_demands_of_keys(properties, controller), *others]
     demands = [*settings, *_demands_of_map(listeners)]
     has_https = any((properties.string(key) or "").startswith("https:") for key in _HTTP_LISTENERS)
-    layers = " ".join((*protocols.values(), "SSL" * has_https))
+    layers = " ".join((*protocols.values(), "SSL" if has_https else ""))
     unmet = [each for each in demands if each.layer not in protocols.get(each.listener, layers)]
     if listeners.are_default and unmet and protocols.get("PLAINTEXT") == "PLAINTEXT":
         raise ConfigError(

@@ -132,8 +132,9 @@ class CloudStore:
                 await self._store.delete_async(list(names))
             except FileNotFoundError:
                 # Unlike S3, the other clouds report a missing object, and then leave the rest.
-                for name in names if len(names) > 1 else ():
-                    await self.delete([name])
+                if len(names) > 1:
+                    for name in names:
+                        await self.delete([name])
 
     @contextmanager
     def _translating_errors(self, wanted: str = "") -> Iterator[None]:

@@ -94,7 +94,7 @@ class DirectoryStore:
     def _children(self, directory: Path) -> list[str]:
         try:
             with os.scandir(directory) as entries:
-                return sorted(entry.name + "/" * entry.is_dir() for entry in entries)
+                return sorted(f"{entry.name}/" if entry.is_dir() else entry.name for entry in entries)
         except FileNotFoundError:
             self._check_root()
             return []

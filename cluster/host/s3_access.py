@@ -114,7 +114,8 @@ def _read_profile(name: str, environment: Mapping[str, str]) -> dict[str, str] |
     credentials = environment.get("AWS_SHARED_CREDENTIALS_FILE") or os.path.join(directory, "credentials")
     values: dict[str, str] = {}
     is_found = False
-    for path, section in (*[(config, name)] * (name == "default"), (config, f"profile {name}"), (credentials, name)):
+    unprefixed = [(config, name)] if name == "default" else []
+    for path, section in (*unprefixed, (config, f"profile {name}"), (credentials, name)):
         parser = configparser.RawConfigParser(strict=False)
         try:
             parser.read(os.path.expanduser(path), encoding="utf-8")

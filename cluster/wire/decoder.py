@@ -79,7 +79,7 @@ class _Generator(CodecGenerator):
             return DecodeError(label, failing_field(failure, fields), position, reason)
 
         source.scope |= {"fail": fail, "DecodeFailure": (IndexError, struct_error, ValueError, OverflowError)}
-        with source.block(f"def decode(buffer, position{', step' * source.is_stepwise}):"):
+        with source.block(f"def decode(buffer, position{', step' if source.is_stepwise else ''}):"):
             if source.is_stepwise:
                 source.line("left = step")
             with source.block("try:"):

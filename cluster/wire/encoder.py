@@ -82,7 +82,7 @@ class _Generator(CodecGenerator):
             return EncodeError(f"{label}: {failing_field(failure, fields)}: {failure}")
 
         source.scope |= {"fail": fail, "EncodeFailure": (struct_error, TypeError, AttributeError, UnicodeError)}
-        with source.block(f"def encode(message, parts, buffers{', step' * source.is_stepwise}):"):
+        with source.block(f"def encode(message, parts, buffers{', step' if source.is_stepwise else ''}):"):
             if source.is_stepwise:
                 # A message without arrays needs a generator, too.
                 source.line("if False: yield None")

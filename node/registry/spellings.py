@@ -30,7 +30,9 @@ def respellings(
 
     candidates = list(_with_outline_of(content, entries))
     own = fingerprint(content) if candidates else b""
-    for entry in candidates if own else ():
+    if not own:
+        return
+    for entry in candidates:
         entry.digests[leniency] = entry.digests.get(leniency) or fingerprint(entry.content)
         if entry.digests[leniency] == own:
             yield entry

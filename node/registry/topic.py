@@ -141,7 +141,9 @@ class Topic:
         """Raise RegistryError if retention would delete schemas. Configs that cannot be read count as right."""
         resource = ConfigResource(ResourceType.TOPIC, self.name)
         entries = (await Admin(cluster=self.cluster).describe_configs([resource]))[resource]
-        for entry in () if isinstance(entries, KafkaError) else entries:
+        if isinstance(entries, KafkaError):
+            return
+        for entry in entries:
             if entry.name == "cleanup.policy" and entry.value != "compact":
                 cure = "set cleanup.policy=compact"
                 raise RegistryError(Code.STORE_FAILED, f"Retention would delete schemas from {self.name}: {cure}")

@@ -131,11 +131,12 @@ def copies_in(disk: ReadOnlyDisk, erased: Mapping[TopicIdPartition, int]) -> dic
     found = [
         StoredSegment(each.path, each, size, each.running_ms + KEPT_MS - running_ms) for each, size in sizes.items()
     ]
-    for directory, entry in catalog.logs.items() if catalog else ():
-        if partition := names.parse_partition_directory(directory):
-            copy = copies[TopicIdPartition(entry.topic_id, partition.partition)]
-            copy.living = entry
-            found += _below_start(copy, partition, entry, running_ms)
+    if catalog:
+        for directory, entry in catalog.logs.items():
+            if partition := names.parse_partition_directory(directory):
+                copy = copies[TopicIdPartition(entry.topic_id, partition.partition)]
+                copy.living = entry
+                found += _below_start(copy, partition, entry, running_ms)
     for each in sorted(found, key=lambda segment: segment.name.base_offset):
         offset = erased.get(each.name.key, 0)
         is_erased = not each.is_set_aside and offset >= each.name.committed_offset

@@ -193,12 +193,13 @@ class DeletedLog:
         for disk in (each.disk for each in self.copies):
             # The log may be deleted meanwhile.
             with suppress(FileNotFoundError):
-                for header, data, _ in self._living_batches(disk) if len(outcomes) < len(producer_ids) else ():
-                    is_marker = header.is_control and header.producer_id in producer_ids
-                    if is_marker and (marker := read_end_txn_marker(data, header)):
-                        outcomes.setdefault(header.producer_id, marker.control_type is ControlType.COMMIT)
-                        if len(outcomes) == len(producer_ids):
-                            break
+                if len(outcomes) < len(producer_ids):
+                    for header, data, _ in self._living_batches(disk):
+                        is_marker = header.is_control and header.producer_id in producer_ids
+                        if is_marker and (marker := read_end_txn_marker(data, header)):
+                            outcomes.setdefault(header.producer_id, marker.control_type is ControlType.COMMIT)
+                            if len(outcomes) == len(producer_ids):
+                                break
         return outcomes
 
     def _living_batches(self, disk: Disk) -> Iterator[Batch]:

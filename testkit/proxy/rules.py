@@ -20,7 +20,8 @@ class InvalidFault(ValueError):
 def selectors_of(api: str) -> list[str]:
     """Return the fields by which a fault can select the requests of an API."""
     has_group = "group_id" in _APIS[api.lower()].request.rows
-    return ["topic"] * (api in TOPIC_FIELDS) + ["group"] * has_group + ["client"]
+    applies = {"topic": api in TOPIC_FIELDS, "group": has_group, "client": True}
+    return [name for name in applies if applies[name]]
 
 
 @dataclass(slots=True)

@@ -138,7 +138,7 @@ def _of_access(
             topics = [each for each in writes if each.principal == access.principal]
             lines = [line for each in topics for line in lines_that_allow(each)] or ["write: [TOPIC]"]
         fixes = [
-            f"{'or ' * bool(number)}add to the service {user} in {declared.path.name}:  {line}"
+            f"{'or ' if number else ''}add to the service {user} in {declared.path.name}:  {line}"
             for number, line in enumerate(lines)
         ]
     return Denial(

@@ -33,9 +33,10 @@ async def find_losses(
     """Return a sentence for each partition of which uploaded records are missing. Raises StoreError."""
     sizes = await list_copies(bucket, f"{contents.manifest.fingerprint}/") if contents.copies else {}
     positions: dict[str, list[int]] = {}
-    for group in contents.point.groups.values() if contents.point else ():
-        for each in group.offsets:
-            positions.setdefault(f"{each.topic_id}/{each.partition}", []).append(each.offset)
+    if contents.point:
+        for group in contents.point.groups.values():
+            for each in group.offsets:
+                positions.setdefault(f"{each.topic_id}/{each.partition}", []).append(each.offset)
     losses: dict[TopicPartition, str] = {}
     progress.begin("listing the objects", len(contents.manifest.partitions))
 

@@ -39,8 +39,8 @@ class TopicChoice(NamedTuple):
 
     def check(self, metadata: MetadataImage) -> None:
         """Raises BackupError, so that a misspelt name does not yield a backup without its topic."""
-        for pattern in unmatched(self.patterns.included, [topic.name for topic in user_topics(metadata)]):
-            raise BackupError(f"no topic matches --topic {pattern} -> see blumfeld topic list")
+        if patterns := unmatched(self.patterns.included, [topic.name for topic in user_topics(metadata)]):
+            raise BackupError(f"no topic matches --topic {patterns[0]} -> see blumfeld topic list")
 
 
 ALL_TOPICS: Final = TopicChoice()

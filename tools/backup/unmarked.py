@@ -21,9 +21,11 @@ from tools.backup.restore import PRODUCER_ID_MARGIN
 
 async def inherited_ends(admin: BackupAdmin, metadata: MetadataImage) -> dict[TopicIdPartition, int]:
     """Before the cut, return the last stable offset of each partition that may have inherited segments."""
+    if metadata.next_producer_id < PRODUCER_ID_MARGIN:
+        return {}
     keys = {
         name: key
-        for key, name in (user_partitions(metadata) if metadata.next_producer_id >= PRODUCER_ID_MARGIN else ())
+        for key, name in user_partitions(metadata)
         if (state := metadata.topics[key.topic_id].partitions[key.partition]).is_tiered and state.leader != NO_LEADER
     }
     found = await admin.list_offsets(dict.fromkeys(keys, LATEST), isolation_level=READ_COMMITTED) if keys else {}

@@ -33,6 +33,7 @@ def check_cleanup(topic: str, changes: Mapping[str, str | None]) -> None:
     safe: dict[str, str | None] = {"cleanup.policy": "compact"}
     if topic == SHARE_GROUP_STATE:
         safe = {"cleanup.policy": "", "retention.ms": "-1", "retention.bytes": "-1"}
-    for key, value in changes.items() if topic in STATE_TOPICS else ():
-        if key in safe and (not value or value.strip() != safe[key]):
-            raise ConfigError(f"{topic} must keep its {key}, because it holds {STATE_TOPICS[topic]}")
+    if topic in STATE_TOPICS:
+        for key, value in changes.items():
+            if key in safe and (not value or value.strip() != safe[key]):
+                raise ConfigError(f"{topic} must keep its {key}, because it holds {STATE_TOPICS[topic]}")

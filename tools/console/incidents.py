@@ -49,7 +49,7 @@ def _pause(incident: Incident, load: Mapping[str, Any]) -> str:
     if stalls:
         duration_ms, ended_ms = max(stalls)
         is_open = ended_ms >= load["ended_ms"] - 1000 * NOTABLE_STALL_S
-        return f"the test load's writes paused for {'at least ' * is_open}{duration_ms:,} ms"
+        return f"the test load's writes paused for {'at least ' if is_open else ''}{duration_ms:,} ms"
     if load["ended_ms"] < incident.time_ms + _REPORTED_MS:
         return f"how long the test load's writes paused is unknown{' so far' if load['state'] == 'running' else ''}"
     return f"the test load's writes paused for less than {1000 * NOTABLE_STALL_S:.0f} ms"

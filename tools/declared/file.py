@@ -98,14 +98,16 @@ def read_service(key: Value, value: Value, directory: Path) -> Service:
                 acls.update(grant_entries(name, grant, item.text()))
             if "," in item.text() and not (fields[grant].is_list and item.is_quoted):
                 raise item.error(f"{grant} has a name with a comma -> write several names as [a, b], or one as ['a,b']")
-    for item in fields["acls"].items() if "acls" in fields else ():
-        with item.locating(RuleError):
-            acls.update(_entries(name, item))
-    for quota_key, item in fields["quotas"].entries() if "quotas" in fields else ():
-        with quota_key.locating(QuotaError):
-            if (quota := quota_name(item.name)) in quotas:
-                raise QuotaError(f"{name} has the quota {quota} twice")
-            quotas[quota] = parse_limit(quota, item.text())
+    if "acls" in fields:
+        for item in fields["acls"].items():
+            with item.locating(RuleError):
+                acls.update(_entries(name, item))
+    if "quotas" in fields:
+        for quota_key, item in fields["quotas"].entries():
+            with quota_key.locating(QuotaError):
+                if (quota := quota_name(item.name)) in quotas:
+                    raise QuotaError(f"{name} has the quota {quota} twice")
+                quotas[quota] = parse_limit(quota, item.text())
     password = _password(fields["password"], directory) if "password" in fields else None
     return Service(acls=frozenset(acls), password=password, quotas=quotas)
 

@@ -142,11 +142,12 @@ class StateReader(RemovalAdmin):
         has_quotas = services is None or any(each.quotas for each in services)
         users = await list_users(self) if has_users else {}
         of_users, others = {}, []
-        for quota in await self.describe_client_quotas() if has_quotas else ():
-            if (name := quota.entity.get("user")) is not None and len(quota.entity) == 1:
-                of_users[name] = quota.limits
-            else:
-                others.append(quota.entity)
+        if has_quotas:
+            for quota in await self.describe_client_quotas():
+                if (name := quota.entity.get("user")) is not None and len(quota.entity) == 1:
+                    of_users[name] = quota.limits
+                else:
+                    others.append(quota.entity)
         acls = await _unless(ErrorCode.SECURITY_DISABLED, self.describe_acls())
         wanted = {user(name): each.acls for name, each in declared.services.items()} if declared else {}
         present = {each for each in acls or () if each.principal in wanted}

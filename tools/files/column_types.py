@@ -98,7 +98,9 @@ def _avro_columns(text: str, imports: Mapping[str, str]) -> Iterator[tuple[str, 
 def _json_columns(text: str, imports: Mapping[str, str]) -> Iterator[tuple[str, _Column]]:
     loader = Loader({name: read_json(each) for name, each in imports.items()}, strict=False)
     for schema in _parts(loader.load(read_json(text))):
-        for name, member in schema.named.items() if schema.kind == "object" else ():
+        if schema.kind != "object":
+            continue
+        for name, member in schema.named.items():
             parts = _parts(member)
             kinds = {each.kind for each in parts}
             values = [it for each in parts for it in (*each.keywords.get("enum", ()), each.keywords.get("const"))]

@@ -308,13 +308,14 @@ class CsvSplitter:
             self._is_spaced = 0 < header.count(delimiter) == header.count(f"{delimiter} ")
         rows = self._reader(lines)
         try:
-            for cells in rows if self._delimiter or is_last else ():
-                if (content := self._content(cells)) is not None:
-                    if self._may_be_title and set(_unquoted_row(lines[taken : rows.line_num])) & set(_DELIMITERS):
-                        problem = "the header has one column, and this row has delimiters"
-                        raise BadLine(self.line, f"{problem} -> {_HEADER_ADVICE}")
-                    yield Document(self.line, dump(content), content)
-                taken, self.line = rows.line_num, self.line + rows.line_num - taken
+            if self._delimiter or is_last:
+                for cells in rows:
+                    if (content := self._content(cells)) is not None:
+                        if self._may_be_title and set(_unquoted_row(lines[taken : rows.line_num])) & set(_DELIMITERS):
+                            problem = "the header has one column, and this row has delimiters"
+                            raise BadLine(self.line, f"{problem} -> {_HEADER_ADVICE}")
+                        yield Document(self.line, dump(content), content)
+                    taken, self.line = rows.line_num, self.line + rows.line_num - taken
         except csv.Error as error:
             if is_last or rows.line_num < len(lines):
                 raise BadLine(self.line, f"a quotation mark is not closed, or not doubled ({error})") from None

@@ -163,11 +163,12 @@ async def _write(producer: Producer, records: Sequence[Outgoing]) -> RecordMetad
     await flush_quietly(producer)
     errors = []
     # Each delivery has its own error.
-    for delivery in deliveries if producer.counters.failed > failed_before or producer.counters.pending else ():
-        try:
-            await delivery
-        except KafkaError as error:
-            errors.append(_cause(error))
+    if producer.counters.failed > failed_before or producer.counters.pending:
+        for delivery in deliveries:
+            try:
+                await delivery
+            except KafkaError as error:
+                errors.append(_cause(error))
     if errors:
         raise next((each for each in errors if each.code in _REFUSALS), errors[0])
     return await deliveries[-1]

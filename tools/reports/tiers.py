@@ -44,7 +44,9 @@ def topic_tiers(
     elif lacks_store(brokers, log_dirs):
         summary = NO_STORE
     elif not tiers.urls:
-        summary = "unknown: the brokers do not report it" + " to this user, or do not respond" * _is_blumfeld(brokers)
+        summary = "unknown: the brokers do not report it"
+        if _is_blumfeld(brokers):
+            summary += " to this user, or do not respond"
     elif is_compacted(configs):
         summary = f"{ENABLE} has no effect on a compacted topic"
     else:

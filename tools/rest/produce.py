@@ -56,9 +56,10 @@ async def produce(call: Call) -> Json:
 
 
 def refuse_record_parameters(call: Call) -> None:
-    for name, _ in call.exchange.parameters if call.exchange.has_query else ():
-        if name in _RECORD_PARAMETERS:
-            raise BadRequest(f"this route has no parameter {name} -> give each record its {name} in the body")
+    if call.exchange.has_query:
+        for name, _ in call.exchange.parameters:
+            if name in _RECORD_PARAMETERS:
+                raise BadRequest(f"this route has no parameter {name} -> give each record its {name} in the body")
 
 
 async def run_encoding(encode: Callable[[], ResultT], record_count: int, schemas: Schemas | None) -> ResultT:

@@ -86,7 +86,7 @@ def _encode_field(given: Any, field: str, topic: str, schemas: Schemas) -> tuple
     arguments = Arguments(given)
     type_name = arguments.choice("type", (*_FORMATS, *_SCHEMA_TYPES)) if arguments.has("type") else None
     if type_name in _FORMATS:
-        for name in filter(arguments.has, _SCHEMA_FIELDS):
+        if name := next(filter(arguments.has, _SCHEMA_FIELDS), None):
             raise BadRequest(f"{field}: the type {type_name} does not use {name} -> remove one of the two")
         data = encode_field(ENCODERS[_FORMATS[type_name]], given.get("data"), field)
         return data, {"type": type_name, "size": len(data or b"")}

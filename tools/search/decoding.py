@@ -40,7 +40,9 @@ class DecodedRecord(NamedTuple):
 
     def require(self, record: ConsumerRecord, fields: Collection[str]) -> None:
         """Raise NotDecoded if decoding has failed for any of these fields."""
-        for field, outcome in self._asdict().items() if self is not NOT_DECODED else ():
+        if self is NOT_DECODED:
+            return
+        for field, outcome in self._asdict().items():
             if field in fields and isinstance(outcome, Problem) and outcome.is_failure:
                 advice = f"for the stored bytes, read the {field}s as text or hex"
                 raise NotDecoded(f"{describe_failure(record, field, outcome)} -> {advice}")

@@ -274,10 +274,11 @@ class _Import:
     def _end_of(self, base: int, offset: int) -> tuple[int, int]:
         """Return the position and the offset at which the batches up to `offset` end."""
         end = (0, base)
-        for position, header in self._headers(base, near_offset=offset) if offset > base else ():
-            end = (position + header.size, header.next_offset)
-            if header.next_offset >= offset:
-                break
+        if offset > base:
+            for position, header in self._headers(base, near_offset=offset):
+                end = (position + header.size, header.next_offset)
+                if header.next_offset >= offset:
+                    break
         return end
 
     def _gap_index(self, base: int, following: int | None) -> Checksum:
@@ -325,10 +326,12 @@ class _Import:
             headers = (self._header_with(offset) for offset in edges if offset >= entry.start_offset)
             if all(each is None or stored.epoch_of(each.last_offset) == each.leader_epoch for each in headers):
                 epochs, from_offset = stored, entry.recovery_point
-        for row in entry.segments if from_offset < entry.known_end_offset else ():
-            for header in self._all_headers(row.base_offset, from_offset) if row.next_offset >= from_offset else ():
-                if header.base_offset >= from_offset and header.leader_epoch > epochs.latest:
-                    epochs.assign(header.leader_epoch, header.base_offset)
+        if from_offset < entry.known_end_offset:
+            for row in entry.segments:
+                if row.next_offset >= from_offset:
+                    for header in self._all_headers(row.base_offset, from_offset):
+                        if header.base_offset >= from_offset and header.leader_epoch > epochs.latest:
+                            epochs.assign(header.leader_epoch, header.base_offset)
         return epochs
 
     def _header_with(self, offset: int) -> BatchHeader | None:

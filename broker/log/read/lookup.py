@@ -82,15 +82,16 @@ def _check_ended_before(segments: SegmentList, unknown: Segment, first_offset: i
         if segment.base_offset >= end_offset and not open_producers:
             return
         found = segment.locate(max(first_offset, segment.base_offset))
-        for _, header in () if found is None else segment.walk(found[0], found[1].base_offset):
-            if open_producers and segment.base_offset >= unknown.base_offset:
-                break
-            if header.is_control:
-                open_producers.discard(header.producer_id)
-            elif header.is_transactional and header.base_offset < end_offset:
-                open_producers.add(header.producer_id)
-            if header.next_offset >= end_offset and not open_producers:
-                return
+        if found is not None:
+            for _, header in segment.walk(found[0], found[1].base_offset):
+                if open_producers and segment.base_offset >= unknown.base_offset:
+                    break
+                if header.is_control:
+                    open_producers.discard(header.producer_id)
+                elif header.is_transactional and header.base_offset < end_offset:
+                    open_producers.add(header.producer_id)
+                if header.next_offset >= end_offset and not open_producers:
+                    return
         if open_producers and segment.next_offset >= unknown.base_offset:
             raise Unreadable(unknown.txn_index.path, "the aborted transactions are unknown until the index is rebuilt")
 

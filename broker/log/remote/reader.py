@@ -131,7 +131,7 @@ class RemoteReader:
             if isinstance(segment, Page) or segment.max_timestamp < timestamp:
                 continue
             for block in self._objects.index(self._key, segment).blocks_from(start_offset):
-                for record in self._records_since(segment, block, timestamp):
+                if (record := next(self._records_since(segment, block, timestamp), None)) is not None:
                     epoch = LeaderEpochs(self._remote.uploaded.epochs).epoch_of(record.offset)
                     return TimestampOffset(record.offset, record.timestamp, epoch)
         return None

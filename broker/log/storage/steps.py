@@ -38,8 +38,9 @@ Step = SyncDue | None
 def run_blocking(steps: Iterable[Step]) -> None:
     """Run steps that only read, and block where they would have their caller wait."""
     for step in steps:
-        for job in () if step is None else step.jobs:
-            job.finish()
+        if step is not None:
+            for job in step.jobs:
+                job.finish()
 
 
 def load(segment: Segment, length: int, position: int) -> Iterator[SyncDue]:

@@ -122,21 +122,23 @@ class LogRepair:
         """
         ranges = []
         for each, case in self._cases.items():
-            for segment, damage in () if each.closed else each.damage():
+            if each.closed:
+                continue
+            for segment, damage in each.damage():
                 first_offset, next_offset = max(damage.first_offset, each.log_start_offset), damage.next_offset
                 is_lost = any(
                     known.is_lost and known.first_offset <= first_offset and next_offset <= known.next_offset
                     for known in case.without_copy
                 )
-                if with_deleted or is_lost or not segment.was_deleted_early:
-                    ranges += [DamagedRange(each.partition, first_offset, next_offset, is_lost)] * damage.has_offsets
+                if damage.has_offsets and (with_deleted or is_lost or not segment.was_deleted_early):
+                    ranges.append(DamagedRange(each.partition, first_offset, next_offset, is_lost))
         return joined(ranges)
 
     def give_up(self, name: TopicPartition, first_offset: int, next_offset: int) -> None:
         """Remove offsets from all replicas. Raises KafkaError unless this replica has found no copy of them."""
         partition_log = self._logs.logs.get(name)
         case = None if partition_log is None else self._cases.get(partition_log)
-        waiting = joined(each._replace(is_lost=False) for each in (() if case is None else case.without_copy))
+        waiting = [] if case is None else joined(each._replace(is_lost=False) for each in case.without_copy)
         is_named = any(each[:3] == (name, first_offset, next_offset) for each in self.damaged_ranges())
         is_waiting = any(each.first_offset <= first_offset and next_offset <= each.next_offset for each in waiting)
         if partition_log is None or not (is_named and is_waiting):

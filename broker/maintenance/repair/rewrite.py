@@ -58,15 +58,16 @@ class Rewrite:
             own_start = min(end_offset, self._only_from.own_tail_start)
             if not await self._fill(writer, Damage(0, 0, old.base_offset, own_start)):
                 return False
-        for item in self._kept_batches(old, own_start) if own_start < end_offset else ():
-            if isinstance(item, Batch):
-                await self._add(writer, item.data)
-            elif not isinstance(item, Damage):
-                await self._runner.step(item)
-            elif self._only_from is None:
-                await self._fill(writer, item)
-            else:
-                writer.add_hole(item.first_offset, item.next_offset)
+        if own_start < end_offset:
+            for item in self._kept_batches(old, own_start):
+                if isinstance(item, Batch):
+                    await self._add(writer, item.data)
+                elif not isinstance(item, Damage):
+                    await self._runner.step(item)
+                elif self._only_from is None:
+                    await self._fill(writer, item)
+                else:
+                    writer.add_hole(item.first_offset, item.next_offset)
         if writer.next_offset < end_offset == partition_log.log_end_offset:
             # Readers reach the log end offset only through a batch that ends there.
             writer.add(

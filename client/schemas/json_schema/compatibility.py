@@ -111,8 +111,8 @@ class _Comparison:
         unmatched = [old for old in written if not _match(old, candidates, partners, set())]
         if len(partners) < min(len(reading), len(written)):
             yield "COMBINED_TYPE_SUBSCHEMAS_CHANGED", "", "has changed one of its conditions or alternatives", _RELAX
-            for new in [new for new in reading if new not in partners and new.kind == unmatched[0].kind][:1]:
-                yield from self._compare(new, unmatched[0], "")
+            if similar := [new for new in reading if new not in partners and new.kind == unmatched[0].kind]:
+                yield from self._compare(similar[0], unmatched[0], "")
 
     def _members(self, reader: Constraint, writer: Constraint) -> Iterator[_Finding]:
         """Compare the properties of objects, or the items of tuples."""

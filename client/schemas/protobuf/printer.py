@@ -124,10 +124,11 @@ class _Printer:
                 self._option_statements(self._section(self._shown(oneof.options)))
                 self._fields(oneof.fields)
         self._fields([each for each in message.fields if each.group])
-        for extensions in self._section(message.extensions if self._with_extensions else []):
-            self._write(f"extensions {', '.join(_range(each, FIELD_NUMBER_MAX) for each in extensions.ranges)}")
-            self._bracketed_options(extensions.options)
-            self._write(";\n")
+        if self._with_extensions:
+            for extensions in self._section(message.extensions):
+                self._write(f"extensions {', '.join(_range(each, FIELD_NUMBER_MAX) for each in extensions.ranges)}")
+                self._bracketed_options(extensions.options)
+                self._write(";\n")
         self._extends(message.extends)
         self._types(message)
 
@@ -148,9 +149,10 @@ class _Printer:
                 self._write(f";{comment}\n")
 
     def _extends(self, extends: list[Extend]) -> None:
-        for extend in self._section(extends if self._with_extensions else []):
-            with self._block(f"extend {extend.extendee}"):
-                self._fields(extend.fields)
+        if self._with_extensions:
+            for extend in self._section(extends):
+                with self._block(f"extend {extend.extendee}"):
+                    self._fields(extend.fields)
 
     def _enum(self, enum: Enum) -> None:
         with self._block(f"enum {enum.name}"):
@@ -173,8 +175,8 @@ class _Printer:
         with self._block(f"service {service.name}"):
             self._option_statements(self._section(self._shown(service.options)))
             for method in self._section(service.methods):
-                request = "stream " * method.streams_requests + method.request
-                response = "stream " * method.streams_responses + method.response
+                request = f"stream {method.request}" if method.streams_requests else method.request
+                response = f"stream {method.response}" if method.streams_responses else method.response
                 head = f"rpc {method.name} ({request}) returns ({response})"
                 if options := self._shown(method.options):
                     with self._block(head, "};\n"):

@@ -28,8 +28,9 @@ class Symbols:
     def declare(self, file: File) -> None:
         """Raises InvalidSchema. Names that are declared twice are left to protobuf's pool."""
         scope = ""
-        for part in file.package.split(".") if file.package else ():
-            scope = self._add(scope, part, Kind.PACKAGE)
+        if file.package:
+            for part in file.package.split("."):
+                scope = self._add(scope, part, Kind.PACKAGE)
         self._charge(scope, sum(1 + 2 * len(service.methods) for service in file.services))
         self._declare_in(scope, file)
 

@@ -89,7 +89,9 @@ def _pattern(validator: Any, pattern: str, value: Any, schema: Any) -> _Errors:
 
 
 def _pattern_properties(validator: Any, patterns: Any, value: Any, schema: Any) -> _Errors:
-    for name in value if isinstance(value, dict) else ():
+    if not isinstance(value, dict):
+        return
+    for name in value:
         for pattern, member in patterns.items():
             if _matches(pattern, name):
                 yield from validator.descend(value[name], member, path=name, schema_path=pattern)
