@@ -2,8 +2,9 @@
 
     python bench/commands.py                                start a node of this checkout, measure, stop it
     python bench/commands.py --bootstrap 127.0.0.1:9092     measure on a running cluster
+    python bench/commands.py --pick start --old PYTHON      compare the start of commands with another checkout's
 
-A line has a UUID as its key and about 115 B of JSON, and a topic has 3 partitions. The CSV file has the same fields.
+A line has a UUID as its key and about 115 B of JSON, and a topic has 6 partitions. The CSV file has the same fields.
 Its peer is `blumfeld produce` with the lines, as kcat reads no CSV. A command's time includes its start, and all its
 threads. Ours and the peer take turns, in alternating order.
 """
@@ -31,7 +32,7 @@ from local import BLUMFELD, given_or_one_node
 from turns import in_turn
 
 PORT = 22440
-PARTITIONS = 3
+PARTITIONS = 6
 CITIES = ("Prague", "Oslo", "São Paulo", "Kraków", "Lyon", "Manchester")
 #: A name, and the functions that return our CPU time and the peer's.
 Row = tuple[str, Callable[[], float], Callable[[], float]]
@@ -88,6 +89,21 @@ def command_rows(bootstrap: str, count: int) -> Iterator[Row]:
             yield "consume --json", ours(*read, "--json"), kcat(*peer_read, "-J")
 
 
+def start_rows(old: str, bootstrap: str, _size: int) -> Iterator[Row]:
+    with fresh_topic(bootstrap, PARTITIONS) as topic, tempfile.NamedTemporaryFile() as line:
+        Path(line.name).write_text("x\n")
+        for words in (
+            ("produce", topic, "-q"),
+            ("consume", topic, "-q", "--from", "beginning", "-e"),
+            ("topic", "list"),
+        ):
+            ours, peer = (
+                partial(cpu_s, [*command, *words, "-b", bootstrap], Path(line.name))
+                for command in (BLUMFELD, (old, "-P", "-m", "blumfeld"))
+            )
+            yield f"start {words[0]}", ours, peer
+
+
 def first_sends(bootstrap: str, client: str, topics: Sequence[str]) -> float:
     """Return the CPU time of a new producer that writes one record to each topic."""
     from client.sync import Producer
@@ -123,7 +139,8 @@ def topic_rows(bootstrap: str, count: int) -> Iterator[Row]:
 
 def compare(bootstrap: str, given: argparse.Namespace) -> None:
     print(f"CPU seconds, medians of {given.runs} runs\n{'':<20}{'size':>10}{'ours':>7}{'peer':>7}  ratio (range)")
-    for rows, sizes in ((command_rows, given.lines), (topic_rows, given.topics)):
+    starts = partial(start_rows, given.old), [1] if given.old else []
+    for rows, sizes in (starts, (command_rows, given.lines), (topic_rows, given.topics)):
         for size in sizes:
             for name, ours, peer in rows(bootstrap, size):
                 if not name.startswith(given.pick):
@@ -142,6 +159,7 @@ def main() -> None:
     parser.add_argument("--lines", type=int, nargs="*", default=[100_000, 1_000_000])
     parser.add_argument("--topics", type=int, nargs="*", default=[50, 500])
     parser.add_argument("--pick", default="", help="measure only the rows whose names begin with this")
+    parser.add_argument("--old", help="a Python in which another release is installed")
     parser.add_argument("--runs", type=int, default=3)
     given = parser.parse_args()
     if given.work:

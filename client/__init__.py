@@ -65,7 +65,6 @@ if TYPE_CHECKING:
     from client.network.metadata import TopicMetadata as TopicMetadata
     from client.offsets import OffsetAndMetadata as OffsetAndMetadata
     from client.offsets import OffsetAndTimestamp as OffsetAndTimestamp
-    from client.producer.accumulator import ProducerId as ProducerId
     from client.producer.delivery import Counters as Counters
     from client.producer.delivery import Delivery as Delivery
     from client.producer.delivery import OnDelivery as OnDelivery
@@ -74,6 +73,7 @@ if TYPE_CHECKING:
     from client.producer.intake import Partitioner as Partitioner
     from client.producer.partitioner import crc32_partitioner as crc32_partitioner
     from client.producer.producer import Producer as Producer
+    from client.producer.sequence_history import ProducerId as ProducerId
     from client.schemas.records.serializers import Avro as Avro
     from client.schemas.records.serializers import JsonSchema as JsonSchema
     from client.schemas.records.serializers import Protobuf as Protobuf
@@ -149,7 +149,7 @@ _MODULES = {
     "client.group.membership": ("Identity",),
     "client.network.metadata": ("Broker", "ClusterDescription", "PartitionMetadata", "TopicMetadata"),
     "client.offsets": ("OffsetAndMetadata", "OffsetAndTimestamp"),
-    "client.producer.accumulator": ("ProducerId",),
+    "client.producer.sequence_history": ("ProducerId",),
     "client.producer.delivery": ("Counters", "Delivery", "OnDelivery", "RecordMetadata"),
     "client.producer.encoder": ("HeaderPairs",),
     "client.producer.intake": ("Partitioner",),

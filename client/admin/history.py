@@ -6,9 +6,8 @@ from typing import Final
 from client.admin.calls import AdminCalls
 from client.errors import failure
 from cluster.errors import ErrorCode
-from cluster.metadata.history import EVENTS_PER_QUERY_MAX
 from cluster.wire.messages.cluster_admin import DescribeClusterRequest
-from cluster.wire.messages.history import DescribedDecision, HistoryFilter
+from cluster.wire.messages.history import EVENTS_PER_QUERY_MAX, DescribedDecision, HistoryFilter
 
 _SUBJECT: Final = "history of decisions"
 

@@ -16,7 +16,7 @@ from client.group.coordinator import COORDINATOR_RETRIABLE, TRANSACTION_KEY, Coo
 from client.group.protocol import by_topic
 from client.network.metadata import topic_metadata
 from client.network.retry import TRANSIENT, Deadline
-from client.producer.accumulator import ProducerId
+from client.producer.sequence_history import ProducerId
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.wire.messages.transactions import (

@@ -10,6 +10,13 @@ from typing import Final, NamedTuple
 SEQUENCE_MODULUS: Final = 1 << 31
 
 
+class ProducerId(NamedTuple):
+    """A producer id and epoch. Sequence numbers restart at 0 in each new epoch."""
+
+    producer_id: int
+    epoch: int
+
+
 class Sequences(NamedTuple):
     """The sequence numbers of a batch."""
 

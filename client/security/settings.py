@@ -93,7 +93,7 @@ ALIASES: Final = {
 _JAVA_HANDLER: Final = "OAuthBearerLoginCallbackHandler"
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True, eq=False)
 class SecurityConfig:
     """See `SECURITY_KEYS`. Unset keys are empty."""
 

@@ -8,11 +8,10 @@ from typing import Final
 
 from cluster.metadata.records import Cause
 from cluster.structures.value_class import value_class
+from cluster.wire.messages.history import EVENTS_PER_QUERY_MAX
 
 #: Call to any controller: HistoryQuery -> HistoryPage.
 QUERY_HISTORY: Final = "blumfeld.controller.Controller/QueryHistory"
-#: The maximum number of events that one query returns.
-EVENTS_PER_QUERY_MAX: Final = 5000
 
 # The values of `HistoryEvent.kind`.
 CLUSTER: Final = "cluster"

@@ -11,9 +11,8 @@ from operator import attrgetter
 from struct import Struct
 from typing import Final, TypeAlias
 
-from crc32c import crc32c
-
 from cluster.errors import ErrorCode, KafkaError
+from cluster.records.checksum import crc32c
 from cluster.seams import Buffer
 
 #: base offset, batch length, leader epoch, magic, crc, attributes, last offset delta, base timestamp, max timestamp,

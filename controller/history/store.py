@@ -13,7 +13,6 @@ from typing import Final, NamedTuple
 
 from cluster.metadata.cluster_state import is_state_key
 from cluster.metadata.history import (
-    EVENTS_PER_QUERY_MAX,
     HistoryBlock,
     HistoryEntry,
     HistoryEvent,
@@ -22,6 +21,7 @@ from cluster.metadata.history import (
     HistoryScope,
 )
 from cluster.metadata.serde import codec
+from cluster.wire.messages.history import EVENTS_PER_QUERY_MAX
 
 #: The history keeps the newest blocks that fit both limits.
 EVENTS_MAX = 50_000

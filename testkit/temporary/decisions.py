@@ -8,8 +8,8 @@ from datetime import datetime
 from client.admin.admin import Admin
 from client.admin.history import Decision
 from cluster.errors import ErrorCode, KafkaError
-from cluster.metadata.history import EVENTS_PER_QUERY_MAX
 from cluster.metadata.topic_names import INTERNAL_TOPICS
+from cluster.wire.messages.history import EVENTS_PER_QUERY_MAX
 from testkit.local.cluster import HOST, LocalCluster
 from testkit.local.secure_clients import client_settings
 

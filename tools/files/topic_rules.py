@@ -3,10 +3,11 @@
 from typing import Final, NamedTuple
 
 from client.network.client import Cluster
-from cluster.metadata.records import ResourceType
 from cluster.wire.messages.configs import DescribeConfigsRequest, DescribeConfigsResource
 from tools.files.documents import BadLine
 
+#: `ResourceType.TOPIC`, whose module would slow the start of `produce`.
+_TOPIC_RESOURCE: Final = 2
 _KEYS: Final = ("cleanup.policy", "max.message.bytes", "message.timestamp.type", "retention.ms")
 
 
@@ -27,7 +28,7 @@ class TopicRules(NamedTuple):
 
 async def read_topic_rules(cluster: Cluster, topic: str) -> TopicRules:
     """Raises KafkaError. This avoids the admin client, whose import would slow the start of `produce`."""
-    resource = DescribeConfigsResource(resource_type=ResourceType.TOPIC, resource_name=topic, configuration_keys=_KEYS)
+    resource = DescribeConfigsResource(resource_type=_TOPIC_RESOURCE, resource_name=topic, configuration_keys=_KEYS)
 
     async def describe() -> dict[str, str]:
         response = await (await cluster.any_connection()).call(DescribeConfigsRequest(resources=[resource]))

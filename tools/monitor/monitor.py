@@ -22,8 +22,8 @@ from client.network.client import Cluster
 from client.network.metadata import ClusterDescription, TopicMetadata
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import Endpoint, TopicPartition
-from cluster.metadata.history import EVENTS_PER_QUERY_MAX
 from cluster.metadata.topic_names import CONSUMER_OFFSETS
+from cluster.wire.messages.history import EVENTS_PER_QUERY_MAX
 from tools.monitor.snapshot import Snapshot
 from tools.monitor.timeline import Timeline
 from tools.reports.group_lags import read_lags

@@ -5,7 +5,12 @@ Other brokers ignore the field in the request and so omit it from the response. 
 
 from __future__ import annotations
 
+from typing import Final
+
 from cluster.wire.schema import Array, Struct, field, int16, int32, int64
+
+#: The maximum number of events that one query returns.
+EVENTS_PER_QUERY_MAX: Final = 5000
 
 
 class HistoryFilter(Struct):

@@ -1,6 +1,6 @@
 """Tests for client configuration."""
 
-from dataclasses import fields
+from dataclasses import asdict, fields
 
 import pytest
 
@@ -49,9 +49,8 @@ def test_the_defaults_match_kafka_except_for_aborted_records() -> None:
 
 
 def test_keys_are_accepted_with_dots_or_underscores() -> None:
-    assert client_config({"bootstrap_servers": ["a:1", "b:2"], "client.id": "me"}) == client_config(
-        {"bootstrap.servers": "a:1,b:2", "client_id": "me"}
-    )
+    one = client_config({"bootstrap_servers": ["a:1", "b:2"], "client.id": "me"})
+    assert asdict(one) == asdict(client_config({"bootstrap.servers": "a:1,b:2", "client_id": "me"}))
 
 
 @pytest.mark.parametrize(

@@ -2,8 +2,9 @@
 
 import pytest
 
-from client.producer.accumulator import Accumulator, AccumulatorSettings, Batch, ProducerId, _Partition, record_size
+from client.producer.accumulator import Accumulator, AccumulatorSettings, Batch, _Partition, record_size
 from client.producer.batch_growth import BatchGrowth
+from client.producer.sequence_history import ProducerId
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
 from cluster.records.batch import BatchHeader, checksum_matches, parse_header

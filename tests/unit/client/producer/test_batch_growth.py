@@ -7,9 +7,10 @@ from itertools import cycle
 import pytest
 
 from client.config import producer_config
-from client.producer.accumulator import Accumulator, ProducerId
+from client.producer.accumulator import Accumulator
 from client.producer.batch_growth import BatchGrowth
 from client.producer.sender import _accumulator_settings
+from client.producer.sequence_history import ProducerId
 from cluster.errors import ErrorCode
 from cluster.host.clock import SystemClock
 from cluster.ids import TopicPartition

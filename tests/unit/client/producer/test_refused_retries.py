@@ -6,8 +6,9 @@ from random import Random
 import pytest
 
 from client.config import producer_config
-from client.producer.accumulator import Accumulator, ProducerId
+from client.producer.accumulator import Accumulator
 from client.producer.sender import _accumulator_settings
+from client.producer.sequence_history import ProducerId
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
 from cluster.records.batch import parse_header

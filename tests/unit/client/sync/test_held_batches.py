@@ -7,8 +7,9 @@ import pytest
 
 from client import sync
 from client.config import producer_config
-from client.producer.accumulator import Accumulator, ProducerId
+from client.producer.accumulator import Accumulator
 from client.producer.sender import _accumulator_settings
+from client.producer.sequence_history import ProducerId
 from cluster.ids import TopicPartition
 
 
