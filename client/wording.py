@@ -17,6 +17,11 @@ def describe_exception(error: BaseException) -> str:
     return f"{type(error).__name__}: {text}" if text else type(error).__name__
 
 
+def without_advice(message: object) -> str:
+    """Return the first part of a message of the form `cause -> advice`."""
+    return str(message).partition(" -> ")[0]
+
+
 def join_ids(numbers: Iterable[int]) -> str:
     """Format numbers as `1,2,3`, or `-` if there are none."""
     return ",".join(map(str, numbers)) or "-"

@@ -28,7 +28,7 @@ from client.admin.admin import Admin, AlterOperation, ConfigChange, ConfigResour
 from client.admin.health import Health, check_health
 from client.errors import AuthenticationError
 from client.network.metadata import ClusterDescription
-from client.wording import count, join_ids
+from client.wording import count, join_ids, without_advice
 from cluster.config.further_brokers import ID_STEP
 from cluster.config.keys import LISTED_TOPICS
 from cluster.config.listed_topics import TopicToCreate, render_listed_topics
@@ -145,7 +145,7 @@ def _unchecked_objections(wanted: Wanted, namespace: str, error: KafkaError | Co
     """An error does not show that the cluster is down: it may serve clients that this job cannot imitate or reach."""
     service, pod = f"{wanted.name}.{namespace}.svc", f"{wanted.name}-{wanted.pods}"
     # The client's own advice is about settings that the chart controls.
-    cause = str(error).partition(" -> ")[0]
+    cause = without_advice(error)
     if _has_address(f"{pod}.{service}"):
         return [f"pod {pod} may hold replicas, and the cluster cannot be checked: {cause} -> keep brokers.count"]
     if wanted.allows_outage:

@@ -67,10 +67,11 @@ def filter_options(command: F) -> F:
                 headers=header,
                 fields=field,
                 conditions=where,
+                conditions_name="--where",
                 ignores_case=ignore_case,
             )
         except FilterError as error:
-            raise click.UsageError(str(error).replace("the filter where", "--where")) from None
+            raise click.UsageError(str(error)) from None
         return command(wanted=wanted, **others)
 
     for option in reversed(_OPTIONS):

@@ -13,7 +13,7 @@ from cli.output import count
 from client.admin.health import ControllerState, PartitionState
 from cluster.diagnostics.printable import one_line
 from tools.monitor.monitor import Monitor
-from tools.monitor.snapshot import NodeRow, PartitionRow
+from tools.monitor.snapshot import IN_SERVICE, NodeRow, PartitionRow
 from tools.monitor.timeline import Event
 
 _STATE_STYLES: Final = {
@@ -92,7 +92,7 @@ def _nodes(nodes: Sequence[NodeRow]) -> Table:
         table.add_row(
             str(node.id),
             _line(node.address or "-"),
-            _line(node.broker or "-", "green" if node.broker in ("in service", None) else "red"),
+            _line(node.broker or "-", "green" if node.broker in (IN_SERVICE, None) else "red"),
             _line(node.controller or "-", controller_styles.get(node.controller, "")),
             str(node.leads),
             str(node.holds),

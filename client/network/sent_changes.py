@@ -25,7 +25,7 @@ _INCONCLUSIVE: Final = frozenset(
         ErrorCode.KAFKA_STORAGE_ERROR,
     }
 )
-SUCCESS_NOTE: Final = "this call may have succeeded, as a response was lost or inconclusive"
+_SUCCESS_NOTE: Final = "this call may have succeeded, as a response was lost or inconclusive"
 CHECK_ADVICE: Final = "check whether it has taken effect before you repeat or change it"
 
 
@@ -56,8 +56,9 @@ class SentChanges:
         result: Any = outcome
         if self.may_have_succeeded and isinstance(result, dict):
             result = {key: self.explain(each) for key, each in result.items()}
-        elif self.may_have_succeeded and isinstance(result, ClientError) and SUCCESS_NOTE not in result.message:
-            result = result.with_message(f"{result.message}; {SUCCESS_NOTE}")
+        elif self.may_have_succeeded and isinstance(result, ClientError) and not result.may_have_succeeded:
+            result = result.with_message(f"{result.message}; {_SUCCESS_NOTE}")
+            result.may_have_succeeded = True
             # The usual advice assumes that nothing has changed, and following it may do harm.
             result.advice = f"{CHECK_ADVICE}; {result.advice}" if result.code in _INCONCLUSIVE else CHECK_ADVICE
         return cast("T", result)

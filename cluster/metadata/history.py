@@ -4,6 +4,7 @@ Each class here has a message with the same name and fields in `controller.proto
 `controller/history/`.
 """
 
+from enum import StrEnum
 from typing import Final
 
 from cluster.metadata.records import Cause
@@ -20,6 +21,24 @@ BROKER: Final = "broker"
 TOPIC: Final = "topic"
 PARTITION: Final = "partition"
 CONFIG: Final = "config"
+
+#: The beginning of the cause of a controller's election.
+ELECTED: Final = "a majority of the controllers elected it"
+
+
+class Departure(StrEnum):
+    """How a broker leaves the service. A stored event has no code for that, so these texts never change."""
+
+    FENCED = "is fenced"
+    SHUTTING_DOWN = "is shutting down"
+    DISK_FULL = "has a full disk"
+
+    def text(self, broker_id: int | None) -> str:
+        return f"broker {broker_id} {self}"
+
+
+def fencing_cause(broker_id: int | None, reason: str = "") -> str:
+    return f"broker {broker_id} was fenced: {reason}"
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

@@ -11,7 +11,17 @@ from cluster.config.keys import BROKER_KEYS, TOPIC_KEYS
 from cluster.config.values import ConfigType
 from cluster.ids import Uuid
 from cluster.metadata.commands import AnnounceController
-from cluster.metadata.history import BROKER, CLUSTER, CONFIG, CONTROLLER, PARTITION, TOPIC, HistoryEvent
+from cluster.metadata.history import (
+    BROKER,
+    CLUSTER,
+    CONFIG,
+    CONTROLLER,
+    ELECTED,
+    PARTITION,
+    TOPIC,
+    Departure,
+    HistoryEvent,
+)
 from cluster.metadata.image import MetadataImage, PartitionImage
 from cluster.metadata.records import (
     NO_LEADER,
@@ -96,7 +106,7 @@ class PendingEvents:
 
 
 def controller_event(command: AnnounceController, term: int) -> HistoryEvent:
-    event = "a majority of the controllers elected it"
+    event = ELECTED
     if command.previous_id is not None:
         event += f" in place of controller {command.previous_id}"
     return HistoryEvent(
@@ -113,12 +123,12 @@ def _broker_change(record: RegisterBrokerRecord | BrokerRegistrationChangeRecord
     if isinstance(record, UnregisterBrokerRecord):
         return "was unregistered"
     if record.fenced is not None:
-        return "is fenced" if record.fenced else "is unfenced"
+        return Departure.FENCED if record.fenced else "is unfenced"
     if record.setup is not None:
         return "has registered its setup"
     if record.is_disk_full is not None:
-        return "has a full disk" if record.is_disk_full else "has free disk space again"
-    return "is shutting down" if record.in_controlled_shutdown else "is no longer shutting down"
+        return Departure.DISK_FULL if record.is_disk_full else "has free disk space again"
+    return Departure.SHUTTING_DOWN if record.in_controlled_shutdown else "is no longer shutting down"
 
 
 def _new_partition(topic: str, record: PartitionRecord, cause: Cause) -> HistoryEvent:

@@ -6,6 +6,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from client.wording import without_advice
 from node.runtime.logs import as_text_line
 
 _ABOUT_A_CLIENT: Final = re.compile(r"\S+ (?:WARNING|ERROR) +\S+ broker\.(?:network\.listener|api\.groups\.\w+): (.*)")
@@ -20,7 +21,7 @@ def with_unsupported_request(reason: str, warnings: Sequence[str]) -> str:
     if not (found := _UNSUPPORTED.search("\n".join(warnings))):
         return reason
     advice = "use a newer client library, or turn off the feature that sends this request"
-    return f"{reason.partition(' -> ')[0]}, and its {found[0]} -> {advice}"
+    return f"{without_advice(reason)}, and its {found[0]} -> {advice}"
 
 
 class BrokerWarnings:

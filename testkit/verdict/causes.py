@@ -3,6 +3,7 @@
 from enum import Enum
 from typing import Final, NamedTuple
 
+from client.wording import without_advice
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from cluster.records.batch import parse_header, records_of
@@ -73,7 +74,7 @@ class Habit(Enum):
     def text(self, *, is_sink: bool) -> str:
         """Return the habit with the cure for a topic, or with that for a database or an API."""
         if is_sink and self in _CURES_AT_A_SINK:
-            return f"{self.value.partition(' -> ')[0]} -> {_CURES_AT_A_SINK[self]}"
+            return f"{without_advice(self.value)} -> {_CURES_AT_A_SINK[self]}"
         return self.value
 
 

@@ -3,6 +3,7 @@
 import hashlib
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
+from enum import Enum
 from typing import Final, TypeVar
 
 from client.admin.admin import Admin, ConfigEntry, ConfigResource, ConfigSource, ResourceType
@@ -26,6 +27,13 @@ _TIERED_STORAGE_PREFIXES: Final = ("remote.", "local.retention.")
 _TIERING_KEYS: Final = (ENABLE, "local.retention.bytes", "local.retention.ms")
 
 
+class Listing(Enum):
+    """What a cluster may refuse to list."""
+
+    ACLS = "ACLs"
+    QUOTAS = "quotas"
+
+
 class ForeignMetadata:
     """`read` raises BackupError and KafkaError. It leaves out the configs of topics that are not selected."""
 
@@ -36,8 +44,10 @@ class ForeignMetadata:
         self.keeps_tiering = False
         #: Whether the caller copies the configs of groups.
         self.has_group_configs = False
-        #: What the last `read` had to leave out.
+        #: What the last `read` had to leave out, in words.
         self.omitted: set[str] = set()
+        #: The lists that the last `read` did not get, each with its error.
+        self.refused: dict[Listing, ErrorCode] = {}
         #: What a copy assumes about the cluster, as sentences.
         self.notes: set[str] = set()
         #: The configs that each topic of the last `read` inherits. The image has those that the topic sets.
@@ -46,10 +56,11 @@ class ForeignMetadata:
     @property
     def may_describe_cluster(self) -> bool:
         """After `read`. Listing the ACLs needs just that right."""
-        return f"ACLs ({ErrorCode.CLUSTER_AUTHORIZATION_FAILED.name})" not in self.omitted
+        return self.refused.get(Listing.ACLS) is not ErrorCode.CLUSTER_AUTHORIZATION_FAILED
 
     async def read(self) -> tuple[str, MetadataImage]:
         """Return the cluster's fingerprint, and the metadata that this user may see."""
+        self.refused = {}
         self.omitted = {
             "passwords",
             "configs of brokers" if self.has_group_configs else "configs of brokers and groups",
@@ -69,13 +80,13 @@ class ForeignMetadata:
                 del topics[resource.name]
             else:
                 raise entries
-        quotas = await self._if_allowed("quotas", self._admin.describe_client_quotas())
+        quotas = await self._if_allowed(Listing.QUOTAS, self._admin.describe_client_quotas())
         image = MetadataImage(
             cluster_id=cluster_id,
             topics={topic.topic_id: _topic_image(topic) for topic in topics.values()},
             topic_ids={name: topic.topic_id for name, topic in topics.items()},
             configs=configs,
-            acls=frozenset(await self._if_allowed("ACLs", self._admin.describe_acls())),
+            acls=frozenset(await self._if_allowed(Listing.ACLS, self._admin.describe_acls())),
             client_quotas={_entity(quota): quota.limits for quota in quotas},
         )
         self.inherited = inherited
@@ -107,12 +118,13 @@ class ForeignMetadata:
                     inherited.setdefault(f"message.timestamp.{side}.max.ms", entry.value)
         return own, inherited
 
-    async def _if_allowed(self, what: str, call: Awaitable[list[T]]) -> list[T]:
+    async def _if_allowed(self, what: Listing, call: Awaitable[list[T]]) -> list[T]:
         try:
             return await call
         except KafkaError as error:
             if error.code in (ErrorCode.CLUSTER_AUTHORIZATION_FAILED, ErrorCode.UNSUPPORTED_VERSION):
-                self.omitted.add(f"{what} ({error.code.name})")
+                self.refused[what] = error.code
+                self.omitted.add(f"{what.value} ({error.code.name})")
             elif error.code is not ErrorCode.SECURITY_DISABLED:
                 raise
             return []

@@ -12,7 +12,7 @@ from client.producer.accumulator import record_size
 from client.producer.closing import close_quietly, closing_soon, flush_quietly
 from client.producer.producer import Producer
 from client.schemas.records.as_json import json_encoder
-from client.wording import count
+from client.wording import count, without_advice
 from cluster.errors import KafkaError
 from cluster.records.batch import HEADER_SIZE
 from tools.console.new_records import SchemaGuard, placement_of_topic
@@ -298,8 +298,8 @@ async def _send(producer: Producer, topic: str, batch: list[InputRecord]) -> Non
 
 
 def _in_page_terms(text: str) -> str:
-    problem, arrow, advice = text.partition(" -> ")
-    return problem + arrow + re.sub(r"--[a-z-]+", lambda it: _FIELDS.get(it[0], it[0]), advice)
+    problem = without_advice(text)
+    return problem + re.sub(r"--[a-z-]+", lambda it: _FIELDS.get(it[0], it[0]), text[len(problem) :])
 
 
 def _describe(session: Session, error: BadLine | KafkaError, file_name: str, acknowledged: int) -> str:

@@ -9,6 +9,7 @@ from client.consumer.consumer import Consumer
 from client.producer.partitioner import partition_by_name
 from client.schemas.records.wire import split_id
 from client.schemas.registry import SchemaRegistryError
+from client.wording import without_advice
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from cluster.records.record import Headers
@@ -55,7 +56,7 @@ class SchemaGuard:
                 )
         except SchemaRegistryError as error:
             if error.status != 404:
-                cause = str(error).partition(" -> ")[0]
+                cause = without_advice(error)
                 raise ValueError(
                     f"whether {subject} has a schema is unknown: {cause} -> try again, or {_UNENCODED}"
                 ) from None

@@ -256,7 +256,7 @@ class Mirror:
             raise MirrorError(f"{self.options.servers} now belongs to another cluster, {image.cluster_id}")
         self.image = image
         # The ACLs protect the records, so they come first.
-        await self._access.update(image, self._metadata.omitted)
+        await self._access.update(image, self._metadata.refused)
         plan, destination = await self._topics.update(image)
         await self._check(plan, destination)
         self.plan = plan

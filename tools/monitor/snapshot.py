@@ -4,10 +4,13 @@ from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cached_property
+from typing import Final
 
 from client.admin.health import ControllerState, Health, PartitionState
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
+
+IN_SERVICE: Final = "in service"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -17,7 +20,7 @@ class NodeRow:
     id: int
     address: str | None
     rack: str | None
-    #: "in service", "not responding" or "down".
+    #: IN_SERVICE, "not responding" or "down".
     broker: str | None
     controller: ControllerState | None
     leads: int
@@ -77,7 +80,7 @@ class Snapshot:
             broker = brokers.get(node_id)
             voter, controller_state = controllers.get(node_id, (None, None))
             endpoint = broker.endpoint if broker else voter and voter.endpoint
-            broker_state = "not responding" if node_id in health.unresponsive else "in service"
+            broker_state = "not responding" if node_id in health.unresponsive else IN_SERVICE
             rows.append(
                 NodeRow(
                     id=node_id,

@@ -13,6 +13,7 @@ from itertools import groupby
 from typing import Final
 
 from client.admin.history import Decision
+from cluster.metadata.history import ELECTED, Departure, fencing_cause
 from tools.monitor.snapshot import Snapshot
 
 EVENTS_MAX: Final = 300
@@ -25,9 +26,12 @@ _CONSEQUENCE_MS: Final = 15_000
 _OUTAGE_MS: Final = 5000
 #: After a longer time without a sample, it is unknown when an outage has ended.
 _SAMPLE_GAP_MS_MAX: Final = 30_000
-_SHUT_DOWN: Final = "shut down"
 #: The decisions with which a broker leaves the service, and their words in an incident.
-_DEPARTURES: Final = {"is fenced": "failed", "is shutting down": _SHUT_DOWN, "has a full disk": "ran out of disk space"}
+_DEPARTURES: Final = {
+    Departure.FENCED: "failed",
+    Departure.SHUTTING_DOWN: "shut down",
+    Departure.DISK_FULL: "ran out of disk space",
+}
 
 
 class Source(StrEnum):
@@ -153,10 +157,11 @@ class Timeline:
             title = _title(entry[0])
             self._find_incident(entry)
             entry.sort(key=_display_order)
+            is_fencing = any(title.startswith(fencing_cause(each.node_id)) for each in entry)
             changes = [
                 Change(text=decision.text, reason=_reason(decision))
                 for decision in entry
-                if not (decision.text.endswith(" is fenced") and " was fenced: " in title)
+                if not (is_fencing and _departure(decision) is Departure.FENCED)
             ]
             self.add(entry[0].timestamp_ms, Source.DECISION, title, changes)
 
@@ -179,17 +184,17 @@ class Timeline:
 
     def _find_incident(self, entry: Sequence[Decision]) -> None:
         for decision in entry:
-            verb = _DEPARTURES.get(decision.text.removeprefix(f"broker {decision.node_id} "))
-            if verb is None or decision.node_id is None:
+            departure = _departure(decision)
+            if departure is None or decision.node_id is None:
                 continue
             leaders = [each.leader for each in entry if each.previous_leader == decision.node_id]
             earlier = self._shutdowns.pop(decision.node_id, None)
-            if verb != _SHUT_DOWN and earlier is not None and earlier in self._incidents:
+            if departure is not Departure.SHUTTING_DOWN and earlier is not None and earlier in self._incidents:
                 leaderless = earlier.leaderless + leaders.count(None)
                 self._incidents[self._incidents.index(earlier)] = replace(earlier, leaderless=leaderless)
                 continue
-            self._add_incident(decision.timestamp_ms, decision.node_id, verb, leaders)
-            if verb == _SHUT_DOWN:
+            self._add_incident(decision.timestamp_ms, decision.node_id, _DEPARTURES[departure], leaders)
+            if departure is Departure.SHUTTING_DOWN:
                 self._shutdowns[decision.node_id] = self._incidents[-1]
 
     def _add_incident(self, time_ms: int, node_id: int, verb: str, leaders: Sequence[int | None]) -> None:
@@ -207,9 +212,13 @@ class Timeline:
         )
 
 
+def _departure(decision: Decision) -> Departure | None:
+    return next((each for each in Departure if decision.text == each.text(decision.node_id)), None)
+
+
 def _title(decision: Decision) -> str:
     """Return the cause. That of a controller's election says "it", and a title has nothing before it."""
-    return decision.cause.replace(" elected it", f" elected controller {decision.node_id}")
+    return decision.cause.replace(ELECTED, f"a majority of the controllers elected controller {decision.node_id}")
 
 
 def _display_order(decision: Decision) -> tuple[bool, bool]:

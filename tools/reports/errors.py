@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import Final
 
 from client.errors import BROKER_UNREACHABLE_ADVICE, CLUSTER_UNREACHABLE_ADVICE, AuthenticationError, ClientError
-from client.network.sent_changes import CHECK_ADVICE, SUCCESS_NOTE
+from client.network.sent_changes import CHECK_ADVICE
 from cluster.diagnostics.outage import NO_MAJORITY
 from cluster.diagnostics.printable import one_line
 from cluster.errors import ErrorCode, KafkaError
@@ -83,7 +83,7 @@ def describe_error(error: KafkaError, local_directory: Path | None) -> str:
         next_step = _NO_MAJORITY_ADVICE
     if (is_timeout or error.code is ErrorCode.NETWORK_EXCEPTION) and local_directory is not None:
         next_step = restart_advice(local_directory) or next_step
-    if is_timeout and SUCCESS_NOTE not in error.message:
+    if is_timeout and not (isinstance(error, ClientError) and error.may_have_succeeded):
         next_step = f"{next_step}; a requested change may have taken effect"
     if next_step is None:
         return one_line(str(error))

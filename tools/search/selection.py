@@ -34,11 +34,13 @@ class Selection:
         headers: Iterable[str] = (),
         fields: Iterable[str] = (),
         conditions: Sequence[str] = (),
+        conditions_name: str = "the filter where",
         ignores_case: bool = False,
     ) -> None:
         #: What the notes report. A search that is continued by another instance passes these on.
         self.counts: Counter[str] = Counter()
         self.decoding_problem = ""
+        self._conditions_name = conditions_name
         keys, texts, self._fields = list(filter(None, keys)), list(filter(None, texts)), list(filter(None, fields))
         # The cheap filters come first.
         tests: list[Callable[[ConsumerRecord], bool]] = []
@@ -130,10 +132,8 @@ class Selection:
 
     def _field_test(self, field: str, ignores_case: bool) -> Callable[[ConsumerRecord], bool]:
         if _NOT_A_FIELD.match(field):
-            raise FilterError(
-                f"{field[:80]!r} is not PATH or PATH=VALUE -> for a comparison use the filter where, "
-                "such as @.value.status != 'paid'"
-            )
+            advice = f"for a comparison use {self._conditions_name}, such as @.value.status != 'paid'"
+            raise FilterError(f"{field[:80]!r} is not PATH or PATH=VALUE -> {advice}")
         path, counts = field.partition("=")[0], self.counts
         is_equal, has_path = (
             RecordFilter(field=field, ignores_case=ignores_case).matches,

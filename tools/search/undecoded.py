@@ -4,6 +4,7 @@ from typing import Final
 
 from client.consumer.record_reader import ConsumerRecord
 from client.schemas.records.as_json import RegistryUnavailable
+from client.wording import without_advice
 
 _LONG_BYTES: Final = 8
 
@@ -30,4 +31,4 @@ def problem_of(error: ValueError, data: bytes, decoding: str) -> Problem:
 
 def describe_failure(record: ConsumerRecord, field: str, problem: Problem) -> str:
     place = f"{record.topic}/{record.partition} at offset {record.offset}"
-    return f"the {field} of {place} cannot be decoded: {problem.partition(' -> ')[0]}"
+    return f"the {field} of {place} cannot be decoded: {without_advice(problem)}"
