@@ -91,7 +91,7 @@ class Manifest:
     #: The partitions that lack records which a group has yet to read, because they were deleted during the run.
     overtaken: frozenset[TopicPartition] = frozenset()
     #: Whether the cluster had a replay ledger that is left out, or that is older than the other topics.
-    #: None if the manifest lacks them.
+    #: None if the manifest lacks the field.
     lacks_replays: bool | None = False
     #: The topic configs whose defaults the metadata lacks: those of the brokers' files, and the built-in retention.
     file_defaults: Mapping[str, str] = field(default_factory=dict)
