@@ -39,6 +39,7 @@ from cluster.metadata.messages import (
     WATCH,
     ChangeVotersRequest,
     ControllerAddress,
+    Heartbeat,
     NotController,
     OutcomeUnknown,
     Overloaded,
@@ -159,10 +160,8 @@ class ControllerService:
         self._listed_controllers = listed_controllers
         self._log = metadata_log
         self._sessions = sessions
-        self._broker_progress = progress = BrokerProgress()
-        sessions.heartbeat_listeners.append(
-            lambda beat: progress.on_heartbeat(beat, metadata_log.image, clock.wall_ms())
-        )
+        self._broker_progress = BrokerProgress()
+        sessions.heartbeat_listeners.append(self._on_heartbeat)
         self._unclean_elections = unclean_elections
         self._tasks = tasks
         self._voter_changes = voter_changes
@@ -199,6 +198,12 @@ class ControllerService:
                 if not await self._become_active(self._quorum.term):
                     await self._clock.sleep_ms(RETRY_MS)
                     self._role_changed.set()
+
+    def _on_heartbeat(self, beat: Heartbeat) -> None:
+        self._broker_progress.on_heartbeat(beat, self._log.image, self._clock.wall_ms())
+        # That broker shares this controller's disk, and cannot leave its ISRs while the disk holds up the metadata.
+        if beat.broker_id == self._quorum.node_id:
+            self._quorum.set_faster_nodes(beat.faster_brokers)
 
     def _on_role_change(self) -> None:
         if self._quorum.leader_id not in (None, self._quorum.node_id):
@@ -258,6 +263,7 @@ class ControllerService:
         if self._active_term is not None:
             log.info("controller %d is no longer active: it lost the leadership", self._quorum.node_id)
             self._active_term = None
+            self._quorum.set_faster_nodes(())
             self._sessions.deactivate()
             self._broker_progress.clear()
             self._other_history_ms.clear()

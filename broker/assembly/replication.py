@@ -10,6 +10,7 @@ from broker.log.log_dir import LogDir
 from broker.metadata.controller_link import ControllerLink
 from broker.metadata.failover import FailoverTracker
 from broker.metadata.link.context import BrokerIdentity, LinkSettings
+from broker.metadata.link.session import Condition
 from broker.peer_state.polling import Polling
 from broker.peer_state.table import PeerTable
 from broker.replication.applied_metadata import AppliedMetadata
@@ -116,25 +117,30 @@ class ReplicationParts:
         yield "deadlines", self._isr_updater.run_timers()
 
     def _build_link(self, settings: LinkSettings) -> ControllerLink:
-        process, replicas, peers = self._process, self.replicas, self.peers
-        config, clock = process.config, process.clock
+        process = self._process
         return ControllerLink(
             net=process.net,
-            clock=clock,
+            clock=process.clock,
             rng=process.rng,
             spawner=process.spawner,
             controllers=process.controllers,
             identity=self._identity,
             settings=settings,
             on_image=lambda new, old: self._apply(new),
-            logs=replicas.leaderless,
-            is_short_of_space=lambda: process.storage.is_short_of_space,
-            unreachable_brokers=peers.unreachable,
-            stalled_followers=lambda: stalled_followers(
-                replicas.active_leaderships.leaderships, replicas.image, clock.now_ms() - config.timeouts.progress_ms
-            ),
-            impairments=replicas.impairments,
-            lease=peers.lease,
+            logs=self.replicas.leaderless,
+            condition=self._condition,
+            lease=self.peers.lease,
+        )
+
+    def _condition(self) -> Condition:
+        process, replicas = self._process, self.replicas
+        since_ms = process.clock.now_ms() - process.config.timeouts.progress_ms
+        return Condition(
+            is_short_of_space=process.storage.is_short_of_space,
+            unreachable_brokers=self.peers.unreachable(),
+            stalled_followers=stalled_followers(replicas.active_leaderships.leaderships, replicas.image, since_ms),
+            impairments=replicas.impairments(),
+            faster_brokers=tuple(sorted(self.peers.own_disk.faster_brokers)),
         )
 
     def _build_leader_side(self) -> IsrUpdater:

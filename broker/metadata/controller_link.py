@@ -11,7 +11,7 @@ from broker.metadata.link.addresses import ControllerAddresses
 from broker.metadata.link.context import BrokerIdentity, LinkContext, LinkSettings
 from broker.metadata.link.discovery import ControllerDiscovery
 from broker.metadata.link.history import query_history
-from broker.metadata.link.session import BrokerSession, LogReports
+from broker.metadata.link.session import BrokerSession, Condition, LogReports
 from broker.metadata.link.submitter import CommandSubmitter
 from broker.metadata.link.watch import MetadataWatch
 from broker.peer_state.lease import Lease
@@ -19,7 +19,7 @@ from cluster.ids import Endpoint
 from cluster.metadata.commands import CommandOf
 from cluster.metadata.history import HistoryPage, HistoryQuery
 from cluster.metadata.image import MetadataImage
-from cluster.metadata.messages import ChangeVotersRequest, Impairments, StatusResponse
+from cluster.metadata.messages import ChangeVotersRequest, StatusResponse
 from cluster.seams import Clock, Net, Rng, Spawner, Task
 
 R = TypeVar("R")
@@ -44,10 +44,7 @@ class ControllerLink:
         settings: LinkSettings,
         on_image: Callable[[MetadataImage, MetadataImage], None],
         logs: LogReports,
-        is_short_of_space: Callable[[], bool],
-        unreachable_brokers: Callable[[], tuple[int, ...]] = tuple,
-        stalled_followers: Callable[[], tuple[int, ...]] = tuple,
-        impairments: Callable[[], Impairments | None],
+        condition: Callable[[], Condition],
         lease: Lease,
     ) -> None:
         self._spawner = spawner
@@ -57,18 +54,7 @@ class ControllerLink:
         self._discovery = ControllerDiscovery(context)
         self._watch = MetadataWatch(context, self._discovery, on_image)
         self._submitter = CommandSubmitter(context, self._discovery, self._watch)
-        self._session = BrokerSession(
-            context,
-            self._discovery,
-            self._watch,
-            self._submitter,
-            logs,
-            is_short_of_space,
-            unreachable_brokers,
-            stalled_followers,
-            impairments,
-            lease,
-        )
+        self._session = BrokerSession(context, self._discovery, self._watch, self._submitter, logs, condition, lease)
         self._tasks: list[Task] = []
 
     @property

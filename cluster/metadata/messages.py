@@ -116,6 +116,8 @@ class Heartbeat:
     #: The live followers that get no records from this broker, and without which it cannot commit.
     stalled_followers: tuple[int, ...] = ()
     impairments: Impairments | None = None
+    #: The brokers whose disks are far faster than this broker's.
+    faster_brokers: tuple[int, ...] = ()
 
 
 @value_class(frozen=True, slots=True, kw_only=True)

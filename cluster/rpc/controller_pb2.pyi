@@ -1508,7 +1508,7 @@ class WatchChunk(_message.Message):
     def __init__(self, data: _Optional[bytes] = ..., last: bool = ...) -> None: ...
 
 class Heartbeat(_message.Message):
-    __slots__ = ("broker_id", "incarnation_id", "broker_epoch", "applied_offset", "wants_shutdown", "logs", "is_short_of_space", "unreachable_brokers", "stalled_followers", "impairments")
+    __slots__ = ("broker_id", "incarnation_id", "broker_epoch", "applied_offset", "wants_shutdown", "logs", "is_short_of_space", "unreachable_brokers", "stalled_followers", "impairments", "faster_brokers")
     BROKER_ID_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_ID_FIELD_NUMBER: _ClassVar[int]
     BROKER_EPOCH_FIELD_NUMBER: _ClassVar[int]
@@ -1519,6 +1519,7 @@ class Heartbeat(_message.Message):
     UNREACHABLE_BROKERS_FIELD_NUMBER: _ClassVar[int]
     STALLED_FOLLOWERS_FIELD_NUMBER: _ClassVar[int]
     IMPAIRMENTS_FIELD_NUMBER: _ClassVar[int]
+    FASTER_BROKERS_FIELD_NUMBER: _ClassVar[int]
     broker_id: int
     incarnation_id: bytes
     broker_epoch: int
@@ -1529,7 +1530,8 @@ class Heartbeat(_message.Message):
     unreachable_brokers: _containers.RepeatedScalarFieldContainer[int]
     stalled_followers: _containers.RepeatedScalarFieldContainer[int]
     impairments: Impairments
-    def __init__(self, broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., broker_epoch: _Optional[int] = ..., applied_offset: _Optional[int] = ..., wants_shutdown: bool = ..., logs: _Optional[_Iterable[_Union[LogReport, _Mapping]]] = ..., is_short_of_space: bool = ..., unreachable_brokers: _Optional[_Iterable[int]] = ..., stalled_followers: _Optional[_Iterable[int]] = ..., impairments: _Optional[_Union[Impairments, _Mapping]] = ...) -> None: ...
+    faster_brokers: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., broker_epoch: _Optional[int] = ..., applied_offset: _Optional[int] = ..., wants_shutdown: bool = ..., logs: _Optional[_Iterable[_Union[LogReport, _Mapping]]] = ..., is_short_of_space: bool = ..., unreachable_brokers: _Optional[_Iterable[int]] = ..., stalled_followers: _Optional[_Iterable[int]] = ..., impairments: _Optional[_Union[Impairments, _Mapping]] = ..., faster_brokers: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class Impairments(_message.Message):
     __slots__ = ("is_out_of_descriptors", "lacks_store")

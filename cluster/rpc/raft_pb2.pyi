@@ -172,5 +172,7 @@ class TimeoutNow(_message.Message):
     def __init__(self, term: _Optional[int] = ...) -> None: ...
 
 class WaitingForDisk(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("gives_way",)
+    GIVES_WAY_FIELD_NUMBER: _ClassVar[int]
+    gives_way: bool
+    def __init__(self, gives_way: bool = ...) -> None: ...

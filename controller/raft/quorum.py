@@ -8,7 +8,7 @@ recovers from the disk.
 import asyncio
 import errno
 import logging
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from functools import partial
 
@@ -116,6 +116,9 @@ class PySyncObjQuorum:
         self._outage = WarningSchedule()
         #: Runs while a sync is in progress.
         self._wait_timer: Timer | None = None
+        self._faster_nodes: frozenset[int] = frozenset()
+        #: Those of the proposals, as an ordered set.
+        self._waiters: dict[asyncio.Future[None], None] = {}
         self._is_stopping = False
         self._ended = asyncio.Event()
 
@@ -164,6 +167,9 @@ class PySyncObjQuorum:
 
     def set_contacts(self, contacts: Mapping[int, Endpoint]) -> None:
         self._transport.set_contacts(contacts)
+
+    def set_faster_nodes(self, node_ids: Iterable[int]) -> None:
+        self._faster_nodes = frozenset(node_ids)
 
     def bootstrap_alone(self) -> None:
         self._voter.on_event(BootstrapAlone())
@@ -230,17 +236,15 @@ class PySyncObjQuorum:
             if not waiter.done():
                 waiter.set_result(None)
 
-        def on_timeout() -> None:
-            if not waiter.done():
-                waiter.set_exception(UnknownOutcome(f"no outcome within {timeout_ms} ms"))
-
         proposal = submit(on_done)
         self._wake.set()
-        timer = self._clock.call_later_ms(timeout_ms, on_timeout)
+        self._waiters[waiter] = None
+        timer = self._clock.call_later_ms(timeout_ms, partial(_give_up, waiter, f"no outcome within {timeout_ms} ms"))
         try:
             await waiter
         finally:
             timer.cancel()
+            del self._waiters[waiter]
             self._voter.withdraw(proposal)
         if proposal.error is not None:
             raise proposal.error
@@ -310,15 +314,19 @@ class PySyncObjQuorum:
 
     def _announce_wait(self, since_ms: int) -> None:
         """Tell the peers that this voter is alive, until its disk counts as hung. Then let them replace it."""
-        waited_ms = self._clock.now_ms() - since_ms
-        if waited_ms < self._settings.disk_timeout_ms:
-            self._transport.send(self._voter.on_waiting_for_disk(self._settings.append_entries_period_ms))
+        waited_ms, settings = self._clock.now_ms() - since_ms, self._settings
+        is_slowest = len(self._faster_nodes.intersection(self.voter_ids)) >= majority(len(self.voter_ids))
+        if waited_ms < (settings.slowest_disk_timeout_ms if is_slowest else settings.disk_timeout_ms):
+            self._transport.send(self._voter.on_waiting_for_disk(settings.append_entries_period_ms))
             self._announce_wait_later(since_ms)
             return
-        log.error("raft: the disk has not completed a write of the metadata for %.0f s", waited_ms / 1000)
+        log.error("raft: the disk has not completed a write of the metadata for %.1f s", waited_ms / 1000)
         if len(self.voter_ids) > 1:
             # This closes the brokers' sessions. The next leader would fence brokers that stayed with this controller.
             self._publish_role(Role(self.term, None, False))
+            self._transport.send(self._voter.give_way())
+            for waiter in self._waiters:
+                _give_up(waiter, "the disk is too slow")
 
     def _stop_announcing(self) -> None:
         if self._wait_timer is not None:
@@ -435,6 +443,11 @@ class PySyncObjQuorum:
 
 def _describe(role: Role) -> str:
     return f"term {role.term}, leader {'none' if role.leader_id is None else role.leader_id}"
+
+
+def _give_up(waiter: asyncio.Future[None], reason: str) -> None:
+    if not waiter.done():
+        waiter.set_exception(UnknownOutcome(reason))
 
 
 async def _sync_each(barrier: Barrier) -> None:

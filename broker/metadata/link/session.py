@@ -4,7 +4,7 @@ import asyncio
 import logging
 from collections.abc import Callable
 from dataclasses import replace
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from broker.metadata.link.context import LinkContext, RegistrationRefused
 from broker.metadata.link.discovery import ControllerDiscovery
@@ -45,6 +45,16 @@ class LogReports(Protocol):
     def on_new_session(self) -> None: ...
 
 
+class Condition(NamedTuple):
+    """What heartbeats tell the active controller about this broker's state. See the fields of `Heartbeat`."""
+
+    is_short_of_space: bool = False
+    unreachable_brokers: tuple[int, ...] = ()
+    stalled_followers: tuple[int, ...] = ()
+    impairments: Impairments | None = None
+    faster_brokers: tuple[int, ...] = ()
+
+
 class BrokerSession:
     """The broker's registration and its heartbeat session. Construct it before the Net is started."""
 
@@ -55,18 +65,12 @@ class BrokerSession:
         watch: MetadataWatch,
         submitter: CommandSubmitter,
         logs: LogReports,
-        is_short_of_space: Callable[[], bool],
-        unreachable_brokers: Callable[[], tuple[int, ...]],
-        stalled_followers: Callable[[], tuple[int, ...]],
-        impairments: Callable[[], Impairments | None],
+        condition: Callable[[], Condition],
         lease: Lease,
     ) -> None:
         self._lease = lease
         self._logs = logs
-        self._is_short_of_space = is_short_of_space
-        self._unreachable_brokers = unreachable_brokers
-        self._stalled_followers = stalled_followers
-        self._impairments = impairments
+        self._condition = condition
         self._context = context
         self._clock = context.clock
         self._settings = context.settings
@@ -176,10 +180,7 @@ class BrokerSession:
             broker_epoch=self.broker_epoch,
             applied_offset=self._watch.image.offset,
             wants_shutdown=self.wants_shutdown,
-            is_short_of_space=self._is_short_of_space(),
-            unreachable_brokers=self._unreachable_brokers(),
-            stalled_followers=self._stalled_followers(),
-            impairments=self._impairments(),
+            **self._condition()._asdict(),
         )
 
     async def _wait_until_heartbeat_due(self, sent: Heartbeat, incoming: "asyncio.Task[bytes]") -> None:

@@ -116,6 +116,25 @@ def test_a_bad_disk_leaves_within_three_seconds_and_returns_once(delay_s, value)
     Site().run(story)
 
 
+@pytest.mark.parametrize("delay_s", [0.2, 1, 15])
+@pytest.mark.parametrize("node", NODES)
+def test_a_bad_disk_leaves_as_quickly_if_it_also_holds_a_controller(node, delay_s):
+    async def story(site):
+        await create(site)
+        load = Load(site)
+        await asyncio.sleep(0.3)
+        for medium in site.world.machines[node].media.values():
+            medium.health.delay_s = delay_s
+        await asyncio.sleep(3)
+        assert all(node not in each.isr for each in states(site))
+        await asyncio.sleep(0.5)
+        assert max(await load.during(0.3)) < 0.1
+        assert not any(each.fenced for each in site.image.brokers.values())
+        await load.stop()
+
+    Site().run(story)
+
+
 @pytest.mark.parametrize("slow", [NODES, (2, 3)], ids=str)
 def test_no_replica_leaves_unless_min_insync_replicas_others_are_far_faster(slow):
     async def story(site):

@@ -105,6 +105,9 @@ class FakeQuorum:
     def refuses_unclean_elections(self, node_id):
         return False
 
+    def set_faster_nodes(self, node_ids):
+        pass
+
     def has_hung_up(self, node_id):
         return False
 

@@ -10,6 +10,7 @@ from broker.metadata.controller_link import ControllerLink
 from broker.metadata.link import discovery, watch
 from broker.metadata.link.addresses import ControllerAddresses
 from broker.metadata.link.context import BrokerIdentity, LinkSettings
+from broker.metadata.link.session import Condition
 from broker.peer_state.lease import Lease
 from broker.replication.leaderless import LeaderlessLogs
 from cluster.errors import ErrorCode, KafkaError
@@ -47,10 +48,9 @@ class Broker:
         self.images: list[tuple[MetadataImage, MetadataImage]] = []
         self._network = controllers.network
         self.link = ControllerLink(
-            impairments=lambda: None,
             lease=Lease(),
             logs=LeaderlessLogs(lambda _: None),
-            is_short_of_space=lambda: False,
+            condition=Condition,
             net=self.net,
             clock=controllers.clock,
             rng=SimRng(1000 + broker_id),

@@ -774,6 +774,7 @@ def test_a_leader_whose_disk_hangs_gives_way():
         slow_down(cluster, [leader.node_id], 60)
         with pytest.raises(UnknownOutcome):
             await leader.propose(b"lost", RaftSettings().disk_timeout_ms + 2500)
+        await asyncio.sleep(0.5)
         assert [process.quorum.is_leader for process in cluster.processes.values()].count(True) == 1
         successor = await cluster.leader()
         assert successor is not leader
@@ -781,6 +782,23 @@ def test_a_leader_whose_disk_hangs_gives_way():
         slow_down(cluster, [leader.node_id], 0)
         await asyncio.sleep(60)
         assert cluster.processes[leader.node_id].machine.commands == [b"first", b"second"]
+
+    scenario(3, story)
+
+
+@pytest.mark.parametrize(("faster_count", "gives_way"), [(1, False), (2, True)])
+def test_a_leader_gives_way_early_only_to_a_majority_with_faster_disks(faster_count, gives_way):
+    async def story(cluster):
+        leader = await cluster.leader()
+        await leader.propose(b"first", 1000)
+        await asyncio.sleep(2)
+        leader.set_faster_nodes([7, 8, *sorted(set(cluster.voters) - {leader.node_id})[:faster_count]])
+        slow_down(cluster, [leader.node_id], 3)
+        with pytest.raises(UnknownOutcome):
+            await leader.propose(b"slow", 1000)
+        await asyncio.sleep(0.5)
+        leaders = [each.quorum for each in cluster.processes.values() if each.quorum.is_leader]
+        assert [each is not leader for each in leaders] == [gives_way]
 
     scenario(3, story)
 
