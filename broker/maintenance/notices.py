@@ -17,6 +17,8 @@ from broker.replication.manager import ReplicaManager
 from broker.replication.partition import Partition
 from cluster.config.properties import BrokerProperties
 from cluster.diagnostics.outage import BLOCKED_LINK
+from cluster.metadata.image import MetadataImage
+from cluster.metadata.releases import release_name
 from cluster.tasks.steps import Budget, Steps
 
 #: How long work may take beyond two of its intervals.
@@ -66,6 +68,16 @@ def slow_disk(broker_id: int, speed: DiskSpeed) -> Notice:
     return Notice(text, "check the disk, and what else uses it", is_problem=bool(speed.faster_brokers))
 
 
+def mixed_releases(image: MetadataImage) -> list[Notice]:
+    by_release: dict[str, list[str]] = {}
+    for broker in sorted(image.brokers.values(), key=lambda each: (each.feature_level_max, each.broker_id)):
+        by_release.setdefault(release_name(broker.feature_level_max), []).append(str(broker.broker_id))
+    if len(by_release) < 2:
+        return []
+    releases = "; ".join(f"{name} on {', '.join(ids)}" for name, ids in by_release.items())
+    return [Notice(f"the brokers run different releases: {releases}", "finish the upgrade or the rollback")]
+
+
 def find_notices(
     replicas: ReplicaManager,
     witnesses: Witnesses,
@@ -91,7 +103,7 @@ def find_notices(
         "delete topics or other files on that file system, or move the broker to one with more inodes",
     )
     of_setup = [Notice(*each) for each in setup.for_status(replicas.image)]
-    notices = [*links, *differences, *of_setup, *overdue]
+    notices = [*links, *differences, *of_setup, *overdue, *mixed_releases(replicas.image)]
     if has_no_inodes:
         notices.append(inodes)
     if peers.own_disk.slow_ms:

@@ -67,6 +67,13 @@ def release_of_level(level: int) -> Release:
     return next((each for each in reversed(RELEASES) if each.level <= level), V0_1_FIRST)
 
 
+def release_name(level: int) -> str:
+    """Name the release of a broker with this `feature_level_max`, as far as that is known."""
+    if level < OLDEST_PEER.level:
+        return f"a release before {OLDEST_PEER.name}"
+    return f"a release after {CURRENT.name}" if level > CURRENT.level else release_of_level(level).name
+
+
 def why_unsupported(node: str) -> str:
     """Return the message that refuses a node of a release before `OLDEST_PEER`."""
     return (

@@ -19,6 +19,8 @@ from tests.releases import LAST_RELEASE, OLD_CODE_MARK, extract
 (UPGRADE_NODE,) = re.findall(
     r"```sh\n(.*?)```", (Path(__file__).parents[3] / "docs/upgrading.md").read_text(), re.DOTALL
 )
+#: What the status says once the nodes up to this one are upgraded.
+RELEASES_SHOWN = {1: ["0.14.0 on 2, 3; 0.15.0 on 1"], 2: ["0.14.0 on 3; 0.15.0 on 1, 2"], 3: []}
 #: The inter-broker listener requires SASL, but the brokers have no credentials for it.
 NO_BROKER_CREDENTIALS = {
     "inter.broker.listener.name": "USERS",
@@ -56,6 +58,10 @@ def test_old_and_new_nodes_replicate_and_nothing_is_lost(tmp_path_factory, tmp_p
             for node_id in (1, 2, 3):
                 run(tmp_path, "sh", "-ec", UPGRADE_NODE.replace("--dir lab", "--dir ."), ID=str(node_id))
                 check_service(node_id)
+                status = blumfeld("cluster", "status", "--dir", str(tmp_path), check=False)
+                assert (
+                    re.findall("different releases: (.*?) ->", status.stdout + status.stderr) == RELEASES_SHOWN[node_id]
+                )
             assert "2 voters" in blumfeld("quorum", "remove", "1", "--dir", str(tmp_path)).stdout
             assert "3 voters" in blumfeld("quorum", "add", "1", "--dir", str(tmp_path)).stdout
             assert cluster.logs().count(OLD_CODE_MARK) == 3, "the restarted nodes run this checkout"
