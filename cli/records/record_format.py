@@ -9,7 +9,7 @@ On a terminal, control characters in the record are escaped.
 """
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
 from cli.terminal import printable_bytes
@@ -104,11 +104,23 @@ class Template:
         return b"".join([piece if isinstance(piece, bytes) else piece(record) for piece in self._pieces])
 
     def render_all(self, records: Sequence[ConsumerRecord]) -> bytes:
+        match self._pieces:
+            case [field, bytes(end)] if not isinstance(field, bytes):
+                return end.join([*_column(field, records), b""])
         width = len(self._pieces)
         parts = [b""] * (width * len(records))
         for index, piece in enumerate(self._pieces):
-            parts[index::width] = [piece] * len(records) if isinstance(piece, bytes) else map(piece, records)
+            parts[index::width] = [piece] * len(records) if isinstance(piece, bytes) else _column(piece, records)
         return b"".join(parts)
+
+
+def _column(field: Render, records: Sequence[ConsumerRecord]) -> Iterable[bytes]:
+    """Render one field of all records. The most common fields are spared a call for each record."""
+    if field is _TOKENS["s"]:
+        return [record.value or b"" for record in records]
+    if field is _TOKENS["k"]:
+        return [record.key or b"" for record in records]
+    return map(field, records)
 
 
 def compile_format(text: str, *, for_terminal: bool = False, null: bytes = b"") -> Template:

@@ -98,7 +98,8 @@ class FetchedBatches:
                 if budget is not None:
                     budget.remaining_bytes -= self.decoded_bytes
             end = min(len(self._records), self._returned_count + records_max - len(taken))
-            taken += self._records[self._returned_count : end]
+            is_whole = end - self._returned_count == len(self._records)
+            taken += self._records if is_whole else self._records[self._returned_count : end]
             position = self._records[end - 1].offset + 1
             self._returned_count = end
             if end == len(self._records):
@@ -125,12 +126,11 @@ class FetchedBatches:
         return bool(records)
 
     def _read(self, start: int, header: BatchHeader) -> tuple[list[ConsumerRecord], int]:
-        subject = f"{self._partition.topic}/{self._partition.partition} at offset {header.base_offset}"
         if self._check_crcs and not checksum_matches(self._data, header, start):
             raise ClientError(
                 ErrorCode.CORRUPT_MESSAGE,
                 "the record batch does not match its checksum",
-                subject=subject,
+                subject=self._subject(header),
                 advice=f"check the leader's disk; to skip the batch, seek to {header.next_offset}",
             )
         try:
@@ -139,9 +139,12 @@ class FetchedBatches:
             raise ClientError(
                 error.code,
                 error.message,
-                subject=subject,
+                subject=self._subject(header),
                 advice=f"the producer wrote an invalid batch; to skip the batch, seek to {header.next_offset}",
             ) from error
+
+    def _subject(self, header: BatchHeader) -> str:
+        return f"{self._partition.topic}/{self._partition.partition} at offset {header.base_offset}"
 
     def _visible_records(self, start: int, header: BatchHeader) -> tuple[list[ConsumerRecord], int]:
         if self._aborted is not None:

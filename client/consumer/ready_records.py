@@ -7,7 +7,7 @@ read them. So they are only changed by single operations of a deque, and are ite
 from collections import deque
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
-from itertools import groupby, islice
+from itertools import groupby, repeat, starmap
 from operator import itemgetter
 from typing import Any
 
@@ -67,7 +67,7 @@ class ReadyRecords:
         taken: list[ConsumerRecord] = []
         self.in_hand = taken
         with suppress(IndexError):
-            taken.extend(islice(iter(self.records.popleft, None), records_max))
+            taken.extend(starmap(self.records.popleft, repeat((), records_max)))
         if self.decoder.is_identity:
             self._on_returned(taken)
             return taken.copy()

@@ -1,10 +1,9 @@
 """Reads partitions up to offsets that are fixed beforehand, and accounts for every offset on the way."""
 
 import time
+from bisect import bisect_left
 from collections import Counter
-from collections.abc import AsyncIterator, Collection, Sequence
-from itertools import groupby
-from operator import itemgetter
+from collections.abc import AsyncIterator, Collection, Iterator, Sequence
 from typing import Final
 
 from client.admin.offsets import OffsetAdmin
@@ -78,9 +77,9 @@ class Scan:
         records: list[ConsumerRecord] = []
         self._polled_outside = []
         polled, moved = await self._consumer.poll(timeout_ms, max_records=records_max), set()
-        for place, run in groupby(polled, itemgetter(0, 1)):
-            moved.add(partition := TopicPartition(*place))
-            within, end = list(run), self._ends[partition]
+        for partition, within in _by_partition(polled):
+            moved.add(partition)
+            end = self._ends[partition]
             if within[-1].offset >= end:
                 within = [record for record in within if record.offset < end]
             if (times := self.times) is not None:
@@ -122,6 +121,20 @@ class Scan:
             self.cursor[partition] = record.offset
             self.read[partition] -= 1
         self._outside -= sum(each.offset >= self.cursor[TopicPartition(*each[:2])] for each in self._polled_outside)
+
+
+def _by_partition(polled: list[ConsumerRecord]) -> Iterator[tuple[TopicPartition, list[ConsumerRecord]]]:
+    """A poll returns the records of each partition together, so a binary search finds their end."""
+
+    def is_other(record: ConsumerRecord) -> bool:
+        return record[:2] != partition
+
+    start = 0
+    while start < len(polled):
+        partition = TopicPartition(*polled[start][:2])
+        end = bisect_left(polled, True, start + 1, key=is_other)
+        yield partition, polled[start:end]
+        start = end
 
 
 async def offsets_within(consumer: Consumer, position: Position | None, ends: Offsets) -> dict[TopicPartition, int]:
