@@ -62,6 +62,7 @@ nav:
       - docs/cli.md
       - docs/settings.md
       - docs/client-reference.md
+      - docs/commits.md
       - docs/protocol.md
       - docs/glossary.md
   - Developing:

@@ -32,7 +32,7 @@ def all_examples():
     (application,) = examples_of("docs/testing.md")
     start = 'asyncio.run(bill_orders("127.0.0.1:19092", "orders"))'
     return [
-        *((each, signal.SIGTERM) for each in examples_of("docs/client.md")),
+        *((each, signal.SIGTERM) for page in ("client", "commits") for each in examples_of(f"docs/{page}.md")),
         (application + start, signal.SIGINT),
         ((ROOT / "examples/exactly_once/billing.py").read_text(), signal.SIGINT),
     ]

@@ -1,4 +1,4 @@
-"""The examples in README.md and docs/client.md run in reading order, unchanged except for their ports."""
+"""The examples in README.md and the client's pages run in reading order, unchanged except for their ports."""
 
 import re
 import subprocess
@@ -16,9 +16,10 @@ def test_the_examples_of_the_readme_and_the_client_page_run_in_order(tmp_path):
         assert run_page("README.md", tmp_path, port).splitlines().count("hello") == 1
         output = run_page("docs/client.md", tmp_path, port)
         assert_shown((ROOT / "docs/client.md").read_text(), output)
-        assert re.search(r"^packed b.*^copied b", output, re.MULTILINE | re.DOTALL)
+        assert re.search(r"^packed b", output, re.MULTILINE)
         assert "{'carol': None}" in output
         assert "item='tea' count=2" in output
+        assert "copied b'tea'" in run_page("docs/commits.md", tmp_path, port)
     finally:
         for cluster in (*tmp_path.glob("*/cluster.json"), *default_directory().glob("cluster.json")):
             subprocess.run([sys.executable, "-P", "-m", "blumfeld", "down", "--dir", cluster.parent], check=False)

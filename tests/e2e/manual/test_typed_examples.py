@@ -42,7 +42,7 @@ async def on_asyncio() -> None:
 
 
 def test_the_examples_pass_strict_type_checks(tmp_path):
-    pages = "".join((ROOT / "docs" / page).read_text() for page in ("client.md", "queues.md"))
+    pages = "".join((ROOT / "docs" / page).read_text() for page in ("client.md", "commits.md", "queues.md"))
     programs = [INFERENCE, *re.findall(r"```python\n(.*?)```", pages, re.DOTALL)]
     assert len(programs) > 5
     files = [tmp_path / f"example_{number}.py" for number in range(len(programs))]
