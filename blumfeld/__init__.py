@@ -1,4 +1,4 @@
-"""The public Python API: `Producer`, `Consumer`, `ShareConsumer` and `Admin` on asyncio, for any Kafka cluster.
+"""The public Python API: `Producer`, `Consumer`, `ShareConsumer`, `Table` and `Admin` on asyncio, for any cluster.
 
 `blumfeld.sync` has blocking versions of these classes, and `blumfeld.testing` starts a cluster for a test.
 """

@@ -1,4 +1,4 @@
-"""Blocking versions of `Producer`, `Consumer`, `ShareConsumer` and `Admin`, for programs without an event loop.
+"""Blocking versions of `Producer`, `Consumer`, `ShareConsumer`, `Table` and `Admin`, for programs without asyncio.
 
 from blumfeld.sync import Consumer, Producer
 
@@ -11,3 +11,4 @@ from client.sync import Admin as Admin
 from client.sync import Consumer as Consumer
 from client.sync import Producer as Producer
 from client.sync import ShareConsumer as ShareConsumer
+from client.sync import Table as Table

@@ -1,4 +1,4 @@
-"""An asyncio client for Kafka-compatible clusters: `Producer`, `Consumer`, `ShareConsumer` and `Admin`.
+"""An asyncio client for Kafka-compatible clusters: `Producer`, `Consumer`, `ShareConsumer`, `Table` and `Admin`.
 
 Works with Blumfeld and Apache Kafka. `client.sync` has blocking versions of these classes. The names below are
 imported on first use, so a command that only lists topics does not load the producer.
@@ -90,6 +90,7 @@ if TYPE_CHECKING:
     from client.settings_loader import load_settings as load_settings
     from client.share.consumer import ShareConsumer as ShareConsumer
     from client.share.record import ShareRecord as ShareRecord
+    from client.table.table import Table as Table
     from cluster.config.values import ConfigError as ConfigError
     from cluster.errors import ErrorCode as ErrorCode
     from cluster.errors import KafkaError as KafkaError
@@ -167,6 +168,7 @@ _MODULES = {
     "client.settings_loader": ("ClientSettings", "load_settings"),
     "client.share.consumer": ("ShareConsumer",),
     "client.share.record": ("ShareRecord",),
+    "client.table.table": ("Table",),
     "cluster.config.values": ("ConfigError",),
     "cluster.errors": ("ErrorCode", "KafkaError"),
     "cluster.ids": ("Endpoint", "TopicPartition"),

@@ -1,4 +1,4 @@
-"""Blocking versions of `Producer`, `Consumer`, `ShareConsumer` and `Admin`, for programs without an event loop.
+"""Blocking versions of `Producer`, `Consumer`, `ShareConsumer`, `Table` and `Admin`, for programs without asyncio.
 
     from blumfeld.sync import Consumer, Producer
 
@@ -15,3 +15,4 @@ from client.sync.admin import Admin as Admin
 from client.sync.consumer import Consumer as Consumer
 from client.sync.producer import Producer as Producer
 from client.sync.share_consumer import ShareConsumer as ShareConsumer
+from client.sync.table import Table as Table

@@ -97,9 +97,12 @@ class Facade(Generic[Inner_co]):
                 raise
         finally:
             self._process_id = None
-            _open.pop(self._thread, None)
-            self._thread.stop()
-            relay().flush()
+            self._discard_client()
+
+    def _discard_client(self) -> None:
+        _open.pop(self._thread, None)
+        self._thread.stop()
+        relay().flush()
 
     def __del__(self, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
         """Close in another thread: a finalizer may run on the loop, or under any lock."""

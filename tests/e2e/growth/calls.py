@@ -11,10 +11,11 @@ from client.consumer.consumer import Consumer
 from client.offsets import LATEST, OffsetAndMetadata
 from client.producer.producer import Producer
 from client.share.consumer import ShareConsumer
+from client.table.table import Table
 from cluster.security.acls import Access, AclFilter, AclOperation, AclResourceType
 from tests.e2e.growth.sites import checked, commit_all, create_groups, create_topics, write_records
 
-_CLIENTS = Admin, Producer, Consumer, ShareConsumer
+_CLIENTS = Admin, Producer, Consumer, ShareConsumer, Table
 #: A name has the methods that its entry covers, and may end with a remark in parentheses.
 ENTRIES = {}
 
@@ -313,6 +314,13 @@ async def _(site, counted):
         async with ShareConsumer(site.config, group_id=site.new_name()) as consumer:
             consumer.subscribe(["wide", *site.topics])
             await consumer.run(handle)
+
+
+@_entry("Table.open, get, keys, values, items, close")
+async def _(site, counted):
+    with counted:
+        async with Table(site.config, "wide") as table:
+            assert len([table.get(key) for key in table.keys()]) == len([*table.values()]) == len([*table.items()])  # noqa: SIM118
 
 
 #: The methods without an entry, by the reason.

@@ -6,6 +6,7 @@ response to the next request of an API, drop the request, or close the connectio
 
 import asyncio
 import ssl
+import sys
 from collections import defaultdict, deque
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -163,8 +164,9 @@ class FakeLog:
             for record in decode_records(batch, parse_header(batch))
         ]
 
-    def read(self, offset: int) -> bytes:
-        return b"".join(batch for batch in self.batches if parse_header(batch).last_offset >= offset)
+    def read(self, offset: int, end: int | None = None) -> bytes:
+        offsets = range(offset, sys.maxsize if end is None else end)
+        return b"".join(batch for batch in self.batches if parse_header(batch).last_offset in offsets)
 
 
 @dataclass
@@ -551,7 +553,7 @@ def _fill(response: fetch.PartitionData, log: FakeLog, part: fetch.FetchPartitio
     elif not log.start <= part.fetch_offset <= log.end:
         response.error_code = ErrorCode.OFFSET_OUT_OF_RANGE
     else:
-        response.records = log.read(part.fetch_offset)
+        response.records = log.read(part.fetch_offset, log.last_stable if committed else None)
         if committed:
             response.aborted_transactions = [
                 fetch.AbortedTransaction(producer_id=producer_id, first_offset=first)

@@ -48,7 +48,7 @@ def test_every_class_in_a_public_signature_is_exported():
 
 
 def test_the_blocking_classes_have_every_public_method():
-    for name in ("Producer", "Consumer", "ShareConsumer", "Admin"):
+    for name in ("Producer", "Consumer", "ShareConsumer", "Table", "Admin"):
         public = {each for each in dir(getattr(blumfeld, name)) if not each.startswith("_")}
         assert public - set(dir(getattr(sync, name))) == set()
 
