@@ -211,7 +211,7 @@ class SchemaRegistry:
                 connection.close()
 
     def _call(
-        self, method: str, path: str, expected: type, content: SchemaText | dict[str, str] | None = None, **query: str
+        self, method: str, path: str, expected: type, content: SchemaText | dict[str, Any] | None = None, **query: str
     ) -> Any:
         fields = _request_of(content) if isinstance(content, SchemaText) else content
         body = None if fields is None else json.dumps(fields).encode()

@@ -121,7 +121,15 @@ def change_the_registry(cluster, rng, request):
         ("PUT", f"/config/{part}", {"alias": "unused"}),
         ("PUT", rng.choice(["/mode", f"/mode/{part}"]), {"mode": "READONLY"}),
     ]
-    paths = ["/subjects?deleted=true", "/config", "/config/unused", f"/config/{part}", "/mode", f"/mode/{part}"]
+    paths = [
+        "/subjects",
+        f"/subjects/{part}/versions?deleted=true",
+        "/config",
+        "/config/unused",
+        f"/config/{part}",
+        "/mode",
+        f"/mode/{part}",
+    ]
     with registry_of(cluster) as registry:
         new = [registry.get(path).json() for path in paths]
         for method, path, body in [

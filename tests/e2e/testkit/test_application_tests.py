@@ -11,7 +11,7 @@ import confluent_kafka
 import pytest
 from click.testing import CliRunner
 
-from blumfeld import ConfigResource, NewTopic, ResourceType, SchemaRegistry, TopicPartition
+from blumfeld import Avro, ConfigResource, NewTopic, ResourceType, SchemaRegistry, SerializationContext, TopicPartition
 from blumfeld.sync import Admin, Consumer, Producer, ShareConsumer
 from blumfeld.testing import Cluster, ClusterError, local_cluster
 from cli.records.consume import consume
@@ -19,6 +19,7 @@ from cli.records.produce import produce
 from client.schemas.records.wire import id_prefix, write_path
 from client.schemas.registry import SchemaReference, SchemaText
 from tests.e2e.harness import BLUMFELD, wait_for
+from tools.test_support.registry import ARCHIVE
 
 pytestmark = pytest.mark.release
 
@@ -179,7 +180,27 @@ def test_a_reset_leaves_no_group_topic_or_subject(cluster, config):
     cluster.reset()
     with Admin(config) as admin:
         assert [topic.name for topic in admin.list_topics()] == ["_schemas"]
-        assert admin.list_groups() == registry._call("GET", "/subjects", list, deleted="true") == []
+        assert admin.list_groups() == registry.subjects() == []
+    assert registry._call("GET", "/subjects", list, deleted="true") == [ARCHIVE]
+
+
+@pytest.mark.smoke
+@pytest.mark.parametrize("context", ["", ":.other:"])
+def test_a_serializer_that_outlives_resets_writes_readable_records_and_versions_start_at_one(cluster, context):
+    registry, where = SchemaRegistry(cluster.schema_registry_url), SerializationContext("orders", "value", ())
+    item = SchemaText("AVRO", '{"type": "record", "name": "Item", "fields": [{"name": "id", "type": "long"}]}')
+    whole, references = '{"type": "array", "items": "Item"}', [SchemaReference("Item", "item", 1)]
+    written = []
+    for _ in range(3):
+        cluster.reset()
+        registry.register(f"{context}item", item)
+        assert registry.version(f"{context}item").version == 1
+        written.append(
+            Avro(registry, whole, references=references, subject=f"{context}a").serialize([{"id": 7}], where)
+        )
+    cluster.reset()
+    reader = Avro(registry, subject=f"{context}a")
+    assert [reader.deserialize(each, where) for each in written] == [[{"id": 7}]] * 3
 
 
 def test_a_reset_aborts_the_transaction_that_a_test_left_open(cluster):
