@@ -16,6 +16,7 @@ from cluster.security.acls import CLUSTER_NAME, WILDCARD, Acl, AclResourceType, 
 from cluster.security.scram import ScramMechanism
 from tools.declared.grant_lines import looks_like_several
 from tools.declared.model import SECTIONS, Declaration, Password, Reference, SchemaFile, Service, Subject, Topic
+from tools.declared.model_imports import MODEL_NAME, schema_of_model
 from tools.declared.state import STATE_KEYS
 from tools.declared.yaml_nodes import Value, read_yaml
 from tools.grants import GRANTS
@@ -185,7 +186,7 @@ def _subjects(entries: list[tuple[Value, Value]], directory: Path) -> dict[str, 
         with key.locating(ConfigError):
             check_subject_name(value.name)
         level = fields[value.name].get("compatibility")
-        schemas = [_schema(each, read_schema, counts) for each in items[value.name]]
+        schemas = [_schema(each, read_schema, counts, directory) for each in items[value.name]]
         if level is None and any(each.is_breaking for each in schemas):
             raise key.error(f"{value.name} has a breaking schema -> also give the subject its compatibility")
         subjects[value.name] = Subject(compatibility=None if level is None else level.choice(LEVELS), schemas=schemas)
@@ -200,17 +201,25 @@ def _subjects(entries: list[tuple[Value, Value]], directory: Path) -> dict[str, 
         raise items[circle[0]][0].error(f"the subjects import each other: {', '.join(circle)}") from None
 
 
-def _schema(value: Value, read_schema: Callable[[str], str], counts: Mapping[str, int]) -> SchemaFile:
-    fields = value.fields("file", "type", "references", "breaking") if value.is_mapping else {"file": value}
-    name = _one_of(value, fields, ("file",)).text()
+def _schema(value: Value, read_schema: Callable[[str], str], counts: Mapping[str, int], directory: Path) -> SchemaFile:
+    if value.is_mapping:
+        fields = value.fields("file", "model", "type", "references", "breaking")
+    else:
+        is_model = MODEL_NAME.fullmatch(value.text()) and Path(value.text()).suffix.lower() not in TYPE_BY_SUFFIX
+        fields = {"model" if is_model else "file": value}
+    name, key = _one_of(value, fields, ("file", "model")).text(), "model" if "model" in fields else "file"
+    if key == "model" and "references" in fields:
+        raise value.error(f"the schema of {name} contains all its types -> remove references")
     given_type = fields["type"].choice(_SCHEMA_TYPES).upper() if "type" in fields else None
-    if (schema_type := given_type or TYPE_BY_SUFFIX.get(Path(name).suffix.lower())) is None:
+    usual_type = "AVRO" if key == "model" else TYPE_BY_SUFFIX.get(Path(name).suffix.lower())
+    if (schema_type := given_type or usual_type) is None:
         raise value.error(f"the format of {name} is unknown -> write {{file: {name}, type: avro}}, protobuf or json")
     with value.locating(ConfigError):
-        text = read_schema(name)
+        text = schema_of_model(name, schema_type, directory) if key == "model" else read_schema(name)
     references = fields["references"].entries() if "references" in fields else []
     return SchemaFile(
         name=name,
+        key=key,
         schema_type=schema_type,
         text=text,
         references={each.name: _reference(each, counts) for _, each in references},

@@ -48,6 +48,8 @@ class Reference(NamedTuple):
 class SchemaFile:
     #: As the file names it.
     name: str
+    #: The key under which the file has that name: "file" or "model".
+    key: str = "file"
     schema_type: str
     text: str
     #: By the name under which the text imports each schema.

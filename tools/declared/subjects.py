@@ -155,7 +155,7 @@ class Subjects:
                 plan.refusals.append(f"subject {name}: {file.name} is not a valid schema: {error}{_type_advice(file)}")
                 return
             if conflicts:
-                advice = f"correct the schema, or declare it as {{file: {file.name}, breaking: true}}"
+                advice = f"correct the schema, or declare it as {{{file.key}: {file.name}, breaking: true}}"
                 plan.refusals.append(
                     f"subject {name}: {file.name} is not {level} compatible: {conflicts[0]} -> {advice}"
                 )

@@ -1,5 +1,6 @@
 """Derives the Avro schema and the JSON Schema of a pydantic model. It imports pydantic, which is optional. No I/O."""
 
+import json
 import re
 from typing import Any, Final
 
@@ -24,6 +25,11 @@ _DEFAULT_TYPES: Final[dict[str, tuple[type, ...]]] = {
     "double": (int, float),
     "string": (str,),
 }
+
+
+def schema_text_of(model: Any, schema_type: str) -> str:
+    """`schema_type` is AVRO or JSON. Raises TypeError."""
+    return json.dumps(avro_schema_of(model) if schema_type == "AVRO" else json_schema_of(model))
 
 
 def json_schema_of(model: Any) -> _Node:

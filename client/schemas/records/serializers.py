@@ -64,10 +64,9 @@ class _RegistrySerializer:
         if self._model is not None:
             check_model(self._model)
         if isinstance(schema, type):
-            from client.schemas.records.model_schemas import avro_schema_of, json_schema_of
+            from client.schemas.records.model_schemas import schema_text_of
 
-            derived = avro_schema_of(schema) if self._type == "AVRO" else json_schema_of(schema)
-            self._given, self._is_derived = SchemaText(self._type, json.dumps(derived)), True
+            self._given, self._is_derived = SchemaText(self._type, schema_text_of(schema, self._type)), True
         elif schema is not None:
             self._given = SchemaText(self._type, schema if isinstance(schema, str) else json.dumps(schema), references)
 

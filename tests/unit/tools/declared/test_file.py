@@ -2,6 +2,7 @@
 
 import json
 import re
+import sys
 from contextlib import suppress
 from pathlib import Path
 
@@ -11,6 +12,7 @@ import yaml
 from hypothesis import given
 from hypothesis import strategies as st
 
+from client import Avro, JsonSchema
 from cluster.config.values import ConfigError
 from tools import declared
 from tools.declared.file import read_declaration
@@ -139,6 +141,14 @@ def test_a_grant_gives_the_same_entries_in_the_file_the_fixtures_and_the_command
         ("services:\n  a:\n    acls:\n      - {allow: read, deny: read, topic: b}", 4, "exactly one"),
         ("subjects:\n  a: {compatibility: BACKWARDS}", 2, "choose from"),
         ("subjects:\n  a:\n    schemas: b.avsc", 3, "cannot be read"),
+        ("subjects:\n  a:\n    schemas: a:b.avsc", 3, "cannot be read"),
+        ("subjects:\n  a:\n    schemas: no_such.module:Order", 3, "No module named 'no_such'"),
+        ("subjects:\n  a:\n    schemas: json:Order", 3, "has no attribute 'Order'"),
+        ("subjects:\n  a:\n    schemas: json:JSONDecoder", 3, "must be a pydantic model"),
+        ("subjects:\n  a:\n    schemas: {model: Order}", 3, "MODULE:CLASS"),
+        ("subjects:\n  a:\n    schemas: {model: 'a:B', type: protobuf}", 3, "avro or json"),
+        ("subjects:\n  a:\n    schemas: {model: 'a:B', references: {A: a}}", 3, "remove references"),
+        ("subjects:\n  a:\n    schemas: {model: 'a:B', file: a.avsc}", 3, "exactly one"),
         ("subjects:\n  a:\n    schemas: {file: a.avsc, references: {B: b}}", 3, "no such schema"),
         ("subjects:\n  a:\n    schemas: {file: a.avsc, references: {A: a}}", 3, "import each other"),
         ("subjects:\n  b: {schemas: [a.avsc, a.avsc]}\n  a: {schemas: {file: a.avsc, references: {B: b}}}", 3, "b@2"),
@@ -168,6 +178,17 @@ def test_a_mistake_is_refused_with_its_line(tmp_path, text, line, words):
 )
 def test_an_ordinary_spelling_declares_the_same(tmp_path, text, same):
     assert read(tmp_path, text) == read(tmp_path, same)
+
+
+@pytest.mark.long
+def test_a_model_beside_the_file_declares_the_schema_that_its_serializer_registers(tmp_path):
+    (tmp_path / "declared_events.py").write_text("import pydantic\nclass Order(pydantic.BaseModel):\n    cents: int")
+    path = sys.path.copy()
+    text = "subjects: {a: {schemas: [declared_events:Order, {model: declared_events:Order, type: json}]}}"
+    schemas, model = read(tmp_path, text).subjects["a"].schemas, sys.modules.pop("declared_events").Order
+    given = [kind("http://registry.invalid", model)._given for kind in (Avro, JsonSchema)]
+    assert [(each.schema_type, each.text) for each in schemas] == [(each.schema_type, each.text) for each in given]
+    assert sys.path == path
 
 
 def test_subjects_that_share_a_schema_file_share_its_text(tmp_path):
