@@ -48,6 +48,9 @@ _HARMLESS: Final = (
     "ssl.protocol",
     "ssl.trustmanager.algorithm",
 )
+_SECURITY_KEY: Final = re.compile(
+    r"(schema\.registry\.)?(use\.|enable\.)?(ssl|tls|sasl|security|basic\.auth|bearer\.auth)(\.|$)"
+)
 _SIMILARITY_MIN: Final = 0.85
 #: Java's client has none of these keys.
 _LIBRDKAFKA_KEYS: Final = frozenset({"sasl.username", "sasl.password", *ALIASES})
@@ -99,6 +102,16 @@ def own_name(name: str) -> str:
     return _OTHER_NAMES.get(canonical_name(name), canonical_name(name))
 
 
+def similar_key(key: str) -> str:
+    """Return the key of which `key` may be a misspelling, or ""."""
+    return "".join(get_close_matches(key, [*KNOWN_KEYS, *ALIASES], n=1, cutoff=_SIMILARITY_MIN))
+
+
+def is_security_key(key: str) -> bool:
+    """Return whether a key of any client is about encryption or authentication, also with a schema registry."""
+    return _SECURITY_KEY.match(key.lower()) is not None
+
+
 def sort_keys(values: Mapping[str, str], *, is_for_tool: bool, file_data: bytes = b"") -> ClientFile:
     """Raises ConfigError, which names every misspelt key and every security key that this client lacks."""
     found, problems = ClientFile({}, []), []
@@ -109,9 +122,9 @@ def sort_keys(values: Mapping[str, str], *, is_for_tool: bool, file_data: bytes 
             found.ignored.append(name)
         elif (lower := own_name(name.lower().removeprefix("kafka_"))) in KNOWN_KEYS:
             problems.append(f"{name} is not a setting of this client; did you mean {lower}?")
-        elif similar := get_close_matches(key, [*KNOWN_KEYS, *ALIASES], n=1, cutoff=_SIMILARITY_MIN):
-            problems.append(f"{name} is not a setting of this client; did you mean {similar[0]}?")
-        elif key.startswith(SECURITY_PREFIXES):
+        elif similar := similar_key(key):
+            problems.append(f"{name} is not a setting of this client; did you mean {similar}?")
+        elif key.startswith(SECURITY_PREFIXES) or (not is_for_tool and is_security_key(key)):
             problems.append(f"{name} is not a setting of this client, and may matter for security -> remove it")
         else:
             found.ignored.append(name if _is_key(name, value, file_data) else "a line that is no key")

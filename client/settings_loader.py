@@ -1,7 +1,9 @@
 """Loads the settings of a program's clients and of its schema registry, from a properties file or the environment."""
 
 import os
+import re
 from collections.abc import Mapping
+from difflib import get_close_matches
 from pathlib import Path
 from typing import Final
 
@@ -19,9 +21,11 @@ from client.client_file import (
     SECURITY_PREFIXES,
     SERVERS_VARIABLE,
     URL_VARIABLE,
+    is_security_key,
     names_servers,
     own_name,
     read_client_file,
+    similar_key,
     sort_keys,
 )
 from client.config import CLIENT_KEYS, CONSUMER_KEYS, PRODUCER_KEYS, SHARE_CONSUMER_KEYS, Setting, client_config
@@ -32,6 +36,10 @@ from cluster.config.values import ConfigError
 
 _SERVERS: Final = "bootstrap.servers"
 _PREFIX: Final = "KAFKA_"
+#: The registry's variables have a long prefix in common, also with those of its server.
+_SIMILARITY_MIN: Final = 0.95
+#: Kubernetes sets these for each Service, such as one that is named kafka-tls.
+_SERVICE_VARIABLE: Final = re.compile(r"_(SERVICE_HOST|PORT)(_|$)")
 _REGISTRY_VARIABLES: Final = {
     URL_VARIABLE: REGISTRY_URL,
     LOGIN_VARIABLE: REGISTRY_LOGIN,
@@ -97,7 +105,8 @@ def load_settings(
     """Load the settings in a properties file of any Kafka client, or else those in the environment. Nothing connects.
 
     `environment` is by default `os.environ`. It is not used beside `file`, so no cluster gets another one's password.
-    Raises ConfigError if no broker is named, and for a misspelt key or an unusable security setting.
+    Raises ConfigError if no broker is named, and for a security setting that is misspelt, unknown or unusable. Any
+    other misspelt key is an error in a file, and a warning in the environment.
     """
     if file is not None and environment is not None:
         raise TypeError("pass either file or environment")
@@ -128,9 +137,11 @@ def _of_environment(environment: Mapping[str, str]) -> dict[str, str]:
     given = {
         name.removeprefix(_PREFIX).lower(): value
         for name, value in variables.items()
-        if name.startswith(_PREFIX)
-        and ((key := own_name(name.removeprefix(_PREFIX).lower())) in KNOWN_KEYS or key.startswith(SECURITY_PREFIXES))
+        if name.startswith(_PREFIX) and _is_for_clients(name)
     }
+    for name in variables.keys() - _REGISTRY_VARIABLES.keys():
+        if similar := get_close_matches(name, [LOGIN_VARIABLE, AUTHORITY_VARIABLE], n=1, cutoff=_SIMILARITY_MIN):
+            raise ConfigError(f"{name} is not a setting of this client; did you mean {similar[0]}?")
     try:
         values = sort_keys(given, is_for_tool=False).settings
     except ConfigError as error:
@@ -146,6 +157,19 @@ def _of_environment(environment: Mapping[str, str]) -> dict[str, str]:
         # The file's login is for the file's registry.
         values = _without_registry(values) if REGISTRY_URL in values else values
     return values | registry
+
+
+def _is_for_clients(variable: str) -> bool:
+    """Return whether a variable with the prefix is a setting, or must be refused. Warn of other misspelt ones."""
+    if (key := own_name(variable.removeprefix(_PREFIX).lower())) in KNOWN_KEYS:
+        return True
+    if _SERVICE_VARIABLE.search(variable):
+        return False
+    if is_security_key(key) or is_security_key(similar := similar_key(key)):
+        return True
+    if similar:
+        log.warning("ignoring %s; did you mean %s%s?", variable, _PREFIX, similar.upper().replace(".", "_"))
+    return False
 
 
 def _without_registry(values: Mapping[str, str]) -> dict[str, str]:

@@ -63,6 +63,17 @@ def test_an_ignored_key_with_an_empty_value_is_named_and_a_stray_line_of_that_fo
     assert "ignoring metric.reporters, interceptor.classes, a line that is no key, a line that is no key" in caplog.text
 
 
+@pytest.mark.parametrize("key", ["tls", "use.ssl", "bearer.auth.token", "schema.registry.ssl.keystore.location"])
+def test_an_unknown_security_key_in_a_file_is_an_error(file, key):
+    with pytest.raises(ConfigError, match=f"{key} is not a setting"):
+        load_settings(file(f"{LOGIN}{key}=x"))
+
+
+def test_another_misspelt_variable_is_a_warning(caplog):
+    load_settings(environment={"BOOTSTRAP_SERVERS": "a:1", "KAFKA_AUTO_OFSET_RESET": "latest", "KAFKA_HOME": "/k"})
+    assert caplog.messages == ["ignoring KAFKA_AUTO_OFSET_RESET; did you mean KAFKA_AUTO_OFFSET_RESET?"]
+
+
 def test_the_environment_gives_client_keys_and_the_registry_and_other_variables_are_ignored():
     settings = load_settings(
         environment={
@@ -70,6 +81,9 @@ def test_the_environment_gives_client_keys_and_the_registry_and_other_variables_
             "KAFKA_GROUP_ID": "billing",
             "KAFKA_SSL_KEY_LOCATION": "",
             "KAFKA_PORT": "tcp://a:1",
+            "KAFKA_TLS_SERVICE_HOST": "a",
+            "KAFKA_TLS_PORT_9093_TCP": "tcp://a:1",
+            "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "A:SSL",
             "SCHEMA_REGISTRY_URL": "http://registry.invalid",
             "SCHEMA_REGISTRY_BASIC_AUTH_USER_INFO": "shop:a:b",
         }
@@ -82,6 +96,11 @@ def test_the_environment_gives_client_keys_and_the_registry_and_other_variables_
     [
         ({"KAFKA_BOOTSTRAP_SERVERS": ""}, "KAFKA_BOOTSTRAP_SERVERS is not set"),
         ({"KAFKA_SASL_PASWORD": "x"}, "did you mean sasl.password"),
+        ({"KAFKA_SECURTY_PROTOCOL": "SSL"}, "did you mean security.protocol"),
+        ({"KAFKA_SALS_PASSWORD": "x"}, "did you mean sasl.password"),
+        ({"KAFKA_SSL": "true"}, "ssl is not a setting"),
+        ({"KAFKA_USE_TLS": "true"}, "may matter for security"),
+        ({"SCHEMA_REGISTRY_BASIC_AUTH_USERINFO": "a:b"}, "did you mean SCHEMA_REGISTRY_BASIC_AUTH_USER_INFO"),
         ({"KAFKA_SECURITY_PROTOCOL": "TLS"}, "security.protocol"),
         ({"BLUMFELD_CLIENT_PROPERTIES": "missing.properties"}, "missing.properties cannot be read"),
         ({}, "no schema registry is known"),
