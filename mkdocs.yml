@@ -30,12 +30,14 @@ nav:
       - docs/tutorial.md
       - docs/alternatives.md
       - examples/README.md
+      - examples/shop/README.md
   - Testing:
       - docs/testing.md
       - docs/faults.md
   - Using:
       - docs/client.md
       - docs/queues.md
+      - docs/databases.md
       - docs/apply.md
       - docs/schemas.md
       - docs/rest-proxy.md

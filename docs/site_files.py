@@ -15,7 +15,7 @@ def on_files(files: Files, config: MkDocsConfig) -> Files:
     pages = {
         *ROOT.glob("*.md"),
         *ROOT.glob("docs/**/*.md"),
-        *(ROOT / name / "README.md" for name in ("examples", "proto", "tests", "tests/sim")),
+        *(ROOT / name / "README.md" for name in ("examples", "examples/shop", "proto", "tests", "tests/sim")),
     }
     linked = {(page.parent / target).resolve() for page in pages for target in _LINK.findall(page.read_text())}
     paths = sorted(

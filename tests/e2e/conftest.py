@@ -10,6 +10,7 @@ from tests.e2e.harness import Cluster, check_logs, running_cluster
 #: These files start first, so that no worker is left with one of them at the end.
 HEAVY_FILES = (
     "test_slow_nodes.py",
+    "test_shop.py",
     "test_growth.py",
     "test_injected_failures.py",
     "test_verdicts_for_services.py",

@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from testkit.local.free_ports import free_ports
-from tests.e2e.harness import blumfeld, running_cluster
+from tests.e2e.harness import blumfeld, running_cluster, wait_for
 from tests.e2e.manual.page_examples import ROOT, run_page
 from tests.e2e.manual.shown_output import assert_shown
 from tests.e2e.shell import run
@@ -32,10 +32,25 @@ def test_the_tutorial_keeps_four_records_and_loses_one(tmp_path):
         assert line in output
 
 
-def test_the_service_passes_its_own_tests():
+def test_the_shop_passes_its_own_tests():
     """A newcomer has no pytest-xdist, which the repository's own settings need."""
     command = (sys.executable, "-B", "-m", "pytest", "-p", "no:cacheprovider", "-p", "no:xdist")
-    assert "2 passed" in run(EXAMPLES / "service", *command)
+    assert "3 passed" in run(EXAMPLES / "shop", *command)
+
+
+def test_the_shop_starts_with_the_command_of_its_page():
+    start, requests = re.findall(r"```sh\n(.*?)```", (EXAMPLES / "shop" / "README.md").read_text(), re.DOTALL)
+    command, port = start.replace("python", sys.executable).split(), str(free_ports(1))
+    *orders, totals = requests.replace("8000", port).splitlines()
+    options = {"cwd": EXAMPLES / "shop", "env": os.environ | {"PORT": port}, "stdout": subprocess.PIPE, "text": True}
+    with subprocess.Popen(command, **options) as shop:
+        try:
+            assert f"The shop is at http://127.0.0.1:{port}" in shop.stdout.readline()
+            assert "the payment was declined" in run(EXAMPLES, "sh", "-ec", "\n".join(orders))
+            wait_for(lambda: run(EXAMPLES, "sh", "-ec", totals) == '{"ada": 350}' or None, "the total")
+        finally:
+            shop.terminate()
+    assert shop.returncode == 0
 
 
 def test_the_exactly_once_example_prints_what_its_page_shows(tmp_path):

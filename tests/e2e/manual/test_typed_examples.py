@@ -33,6 +33,9 @@ assert_type(sync.Consumer().poll()[0].value, bytes | None)
 assert_type(sync.Consumer(value_deserializer=Json()).poll()[0].value, Any | None)
 assert_type(next(sync.Consumer(key_deserializer=bytes.decode)).key, str | None)
 assert_type(sync.ShareConsumer(value_deserializer=Json(Order)).poll()[0].value, Order | None)
+assert_type(sync.Table({}, "orders", value_deserializer=Json(Order))["key"], Order)
+assert_type(list(sync.Table({}, "orders")), list[bytes])
+sync.Producer[str, Any](value_serializer={"orders": Json(Order), "raw": None}).send("raw", b"bytes")
 
 
 async def on_asyncio() -> None:

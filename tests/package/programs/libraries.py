@@ -3,13 +3,17 @@
 import asyncio
 import json
 import socket
+from decimal import Decimal
 
 import jwt
+import pydantic
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from blumfeld.broker.security.tokens import SignedTokens, read_key_set
 from blumfeld.client.schemas.records.avro_codec import AvroCodec
+from blumfeld.client.schemas.records.avro_models import encode_model, to_model
 from blumfeld.client.schemas.records.json_codec import JsonCodec
+from blumfeld.client.schemas.records.model_schemas import schema_text_of
 from blumfeld.client.schemas.records.protobuf_codec import ProtobufCodec
 from blumfeld.cluster.config.sasl import TokenSettings
 from blumfeld.cluster.config.store import parse_store_url
@@ -51,6 +55,17 @@ for codec, text in (
     (JsonCodec(json.dumps(DRAFT | {"pattern": r"^\p{L}+$", "multipleOf": 0.01}), {}), '["Zoë",19.99]'),
 ):
     assert codec.decode_json(codec.encode_json(text.encode())) == text
+
+
+class Price(pydantic.BaseModel):
+    amount: Decimal = pydantic.Field(max_digits=6, decimal_places=2)
+    tags: list[str] = pydantic.Field(default_factory=list)
+
+
+# Deriving a schema overrides methods of pydantic's generator.
+codec, price = AvroCodec(schema_text_of(Price, "AVRO"), {}), Price(amount="3.50")
+assert to_model(Price, codec.decode(encode_model(codec, Price, price, is_derived=True))) == price
+assert json.loads(schema_text_of(Price, "JSON"))["additionalProperties"] is False
 
 
 async def call_a_closed_port(port):
