@@ -56,6 +56,9 @@ CHANGED = {
         "coordinators/test_share_groups.py::"
         "test_redrive_sends_the_original_of_a_dead_letter_without_a_copy_and_names_one_that_is_gone"
     ],
+    "a reset leaves the soft-deleted subject": [
+        "testkit/test_application_tests.py::test_a_reset_leaves_no_group_topic_or_subject"
+    ],
     "is unlimited unless it is set": [
         "storage/test_salvage.py::test_records_resume_and_fail_for_damage_or_other_records_and_warn_of_retention"
     ],

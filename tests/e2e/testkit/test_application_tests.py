@@ -203,6 +203,18 @@ def test_a_serializer_that_outlives_resets_writes_readable_records_and_versions_
     assert [reader.deserialize(each, where) for each in written] == [[{"id": 7}]] * 3
 
 
+def test_the_ids_of_a_protobuf_file_with_imports_and_maps_outlive_a_reset(cluster):
+    registry = SchemaRegistry(cluster.schema_registry_url)
+    text = 'syntax = "proto3"; import "item.proto"; message A { map<int32, Item> a = 1; message B {} }'
+    registry.register("item.proto", SchemaText("PROTOBUF", 'syntax = "proto3"; message Item {}'))
+    number = registry.register("a", SchemaText("PROTOBUF", text, [SchemaReference("item.proto", "item.proto", 1)]))
+    before = registry.find(number, "a").schema
+    imports = registry.imports(before)
+    cluster.reset()
+    after = registry.find(number, "a").schema
+    assert (after.text, registry.imports(after)) == (before.text, imports)
+
+
 def test_a_reset_aborts_the_transaction_that_a_test_left_open(cluster):
     cluster.send("open", "first")
     producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap_servers, "transactional.id": "left"})
