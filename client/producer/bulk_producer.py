@@ -19,9 +19,10 @@ class BulkProducer(Producer):
         The caller must send that record, with the default partition and the last headers, before it takes the next.
         The records between two of these get the same time, so `records` must not wait. Not for transactions.
         """
-        assert self._transactions is None, "only `send` checks that a transaction is open"
-        append_keyless, batches, now_ms = self._intake.append_keyless, self._plain_batches.get(topic), self._wall_ms()
-        update_counters = self._sender.open_batches.update_counters
+        writer = self.writer
+        assert writer.transactions is None, "only `send` checks that a transaction is open"
+        append_keyless, batches, now_ms = writer.intake.append_keyless, writer.plain_batches.get(topic), self._wall_ms()
+        update_counters = writer.sender.open_batches.update_counters
         try:
             for record in records:
                 _, key, value, headers, timestamp_ms, partition = record
@@ -37,6 +38,6 @@ class BulkProducer(Producer):
                         continue
                 update_counters()
                 yield record
-                batches, now_ms = self._plain_batches.get(topic), self._wall_ms()
+                batches, now_ms = writer.plain_batches.get(topic), self._wall_ms()
         finally:
             update_counters()

@@ -21,18 +21,18 @@ async def closing_soon(producer: Producer) -> AsyncIterator[Producer]:
                 raise
     finally:
         # A close that was cancelled must not change the tool's exit code.
-        producer._sender.failures.take()
+        producer.writer.sender.failures.take()
 
 
 async def flush_quietly(producer: Producer[Any, Any]) -> None:
     """Flush without raising failed records, also inside an `except` clause. The caller must check `counters`."""
-    await producer._flush_within(None)
-    producer._sender.failures.take(asyncio.current_task())
+    await producer.writer.flush_within(None)
+    producer.writer.sender.failures.take(asyncio.current_task())
 
 
 async def close_quietly(producer: Producer[Any, Any], timeout_ms: int | None = None) -> None:
     """See `flush_quietly`."""
     try:
-        await producer._close(timeout_ms)
+        await producer.writer.close(timeout_ms)
     finally:
-        producer._sender.failures.take()
+        producer.writer.sender.failures.take()

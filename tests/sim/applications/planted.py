@@ -31,8 +31,8 @@ from client.network.leader_requests import ask_leaders
 from client.producer.accumulator import Accumulator
 from client.producer.intake import Intake
 from client.producer.open_batches import OpenBatches
-from client.producer.producer import Producer
 from client.producer.sender import Sender
+from client.producer.writer import Writer
 
 
 class Fault(NamedTuple):
@@ -67,11 +67,11 @@ FAULTS = {
             "for batch in",
             "return\n        for batch in",
         ),
-        Fault("a flush leaves out waiting sends", Producer._flush, "self._intake.admissions()", "[]"),
-        Fault("a commit leaves out waiting sends", Producer.commit, "self._intake.admissions()", "[]"),
+        Fault("a flush leaves out waiting sends", Writer.flush, "self.intake.admissions()", "[]"),
+        Fault("a commit leaves out waiting sends", Writer.commit, "self.intake.admissions()", "[]"),
         Fault("measuring a batch closes it", Accumulator.drain, "batch.builder_size_bytes", "len(batch.encoded)"),
         Fault("sequence numbers are reused", Sender._run, "raise", "self._accumulator._partitions.clear(); raise"),
-        Fault("an aborted block ends normally", Producer._end_transaction, "close = True", "close = False"),
+        Fault("an aborted block ends normally", Writer._end_transaction, "close = True", "close = False"),
         Fault("a failure is not raised", Sender._keep_for_flush, "self._transactions is None", "False"),
         Fault("a cancelled job stays dead", Job.start, " and not self._task.done()", ""),
     ],
@@ -157,9 +157,7 @@ THREAD_FAULTS = {
     "busy_senders": [
         Fault("an append passes the record that the loop admits", sync.Producer.send, " and not handoff.drains", "")
     ],
-    "callbacks": [
-        Fault("records linger in a flush", Producer._wait_for, "with self._sender.without_linger()", "if True")
-    ],
+    "callbacks": [Fault("records linger in a flush", Writer._wait_for, "with self.sender.without_linger()", "if True")],
     "interrupted_reader": [
         Fault(
             "a record is in neither place",

@@ -114,7 +114,7 @@ class Program:
             return futures
 
         with self.producer(batch_size=300, linger_ms=self.rng.choice((20, 60_000))) as producer:
-            free_bytes = producer._client._sender.free_bytes
+            free_bytes = producer._client.writer.sender.free_bytes
             producer._thread.call(lambda: sys.settrace(_yield_in_shared_code))
             with ThreadPoolExecutor() as pool:
                 results = list(pool.map(send_all, self.rng.sample(range(0, 10**4, 100), self.rng.randint(1, 2))))
@@ -123,7 +123,7 @@ class Program:
             assert [each for each in stored if each in futures] == list(futures), "a record is lost, or out of order"
             assert [stored[each.result().offset] for each in futures.values()] == list(futures), "an offset is wrong"
         assert (producer.counters.pending, producer.counters.acknowledged) == (0, len(stored)), "a counter is wrong"
-        assert producer._client._sender.free_bytes == free_bytes, "memory is still counted"
+        assert producer._client.writer.sender.free_bytes == free_bytes, "memory is still counted"
 
     def callbacks(self):
         """The sends of callbacks keep their order, and a flush, a commit and `close` each wait for them."""

@@ -471,8 +471,8 @@ def test_idle_topics_are_forgotten_and_can_be_written_again() -> None:
         clock.time_ms += 6000
         await (await producer.send("busy", b"1"))
         assert [each.name for each in fake.requests_of(METADATA)[-1].topics] == ["busy"]
-        assert list(producer._cluster.metadata.topics) == list(producer._intake._routes) == ["busy"]
-        assert {each.topic for each in producer._sender._accumulator.partitions} == {"busy"}
+        assert list(producer.writer.cluster.metadata.topics) == list(producer.writer.intake._routes) == ["busy"]
+        assert {each.topic for each in producer.writer.sender._accumulator.partitions} == {"busy"}
         await (await producer.send("idle", b"2", partition=0))
         assert (idle.logs[0].records(), len(busy.logs[0].records())) == ([(None, b"1"), (None, b"2")], 1)
 
@@ -488,7 +488,7 @@ def test_an_idle_topic_is_kept_while_the_cluster_is_down_so_that_send_still_buff
         await fake.brokers[1].stop()
         clock.time_ms += 6000
         with pytest.raises(ClientError):
-            await producer._cluster.refresh(producer._cluster.deadline(100))
+            await producer.writer.cluster.refresh(producer.writer.cluster.deadline(100))
         delivery = await producer.send("orders", b"meanwhile")
         await fake.brokers[1].start()
         await delivery
@@ -542,14 +542,14 @@ def test_pending_records_and_their_callbacks_stay_within_buffer_memory(on_delive
         await producer.send("orders", b"first")
         tracemalloc.start()
         try:
-            while producer._sender.free_bytes > 1000:
+            while producer.writer.sender.free_bytes > 1000:
                 await producer.send("orders", b"value", on_delivery=on_delivery)
             used_bytes, _ = tracemalloc.get_traced_memory()
         finally:
             tracemalloc.stop()
         assert used_bytes <= 300_000
         await producer.flush()
-        assert producer._sender.free_bytes == 300_000
+        assert producer.writer.sender.free_bytes == 300_000
 
     run(scenario, buffer_memory=300_000, batch_size=300_000, linger_ms=60_000)
 
@@ -559,7 +559,7 @@ def test_keys_follow_added_partitions_while_their_batches_are_open():
         topic, keys = fake.add_topic("orders", 2), [b"%d" % number for number in range(30)]
         deliveries = [await producer.send("orders", key=key) for key in keys]
         topic.logs.append(FakeLog(1))
-        await producer._cluster.refresh(producer._cluster.deadline())
+        await producer.writer.cluster.refresh(producer.writer.cluster.deadline())
         deliveries += [await producer.send("orders", key=key) for key in keys]
         assert producer.counters.pending == 60
         await producer.flush()

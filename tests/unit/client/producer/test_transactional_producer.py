@@ -305,7 +305,7 @@ def test_a_transaction_cannot_commit_after_a_crash_of_the_sender(monkeypatch) ->
     async def scenario(fake: FakeCluster, producer: Producer) -> None:
         await producer.begin()
         await producer.send_and_wait("orders", b"a")
-        monkeypatch.setattr(producer._sender, "_request", lambda *_: 1 / 0)
+        monkeypatch.setattr(producer.writer.sender, "_request", lambda *_: 1 / 0)
         with pytest.raises(ClientError, match="the sender task failed"):
             await producer.send_and_wait("orders", b"b")
         with pytest.raises(AbortableError):

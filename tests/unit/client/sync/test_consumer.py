@@ -142,7 +142,7 @@ def test_the_settings_of_other_libraries_work_or_name_ours(fake):
     address = {"bootstrap.servers": fake.bootstrap_servers}
     theirs = {"message.timeout.ms": 9000, "queue.buffering.max.ms": 7, "max_batch_size": 99, "compression_type": None}
     with sync.Producer(address | theirs) as producer:
-        config = producer._inner._config
+        config = producer._inner.writer.config
     assert (config.delivery_timeout_ms, config.linger_ms, config.batch_size) == (9000, 7, 99)
     with pytest.raises(ConfigError, match=r"use buffer\.memory"):
         sync.Producer(address | {"queue.buffering.max.kbytes": 1})

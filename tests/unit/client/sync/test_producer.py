@@ -249,7 +249,7 @@ def test_max_block_ms_ends_a_connection_attempt_that_gets_no_response():
 
 
 def delay_metadata(producer, delayed, may_answer):
-    cluster = producer._client._cluster
+    cluster = producer._client.writer.cluster
     wait_for_topic = cluster.wait_for_topic
 
     async def wait_longer(name, deadline, **options):
