@@ -147,7 +147,9 @@ class UnseenFailures:
 
     def _count_oldest(self) -> None:
         error, indexes, seen, senders = self._kept.popleft()
-        sender_of = {index: each.sender for each in senders.copy() for index in range(each.first, each.end)}
+        sender_of = {
+            index: each.sender for each in senders.copy() for index in range(each.first, min(each.end, indexes.stop))
+        }
         for sender, record_count in Counter(sender_of.get(index) for index in indexes if index not in seen).items():
             if not isinstance(sender, HandlerSends):
                 known = sender if sender in self._unraised or len(self._unraised) < _KEPT_MAX else None

@@ -82,16 +82,19 @@ class StickyPartition:
     """Chooses partitions for one topic's records that have no key."""
 
     def __init__(self, size_bytes: int, rng: Rng) -> None:
-        """Switch to another partition after every `size_bytes` bytes."""
+        """Switch to another partition after at least `size_bytes` bytes."""
         self._size_bytes = size_bytes
         self._rng = rng
         self.current = -1
         #: How much more `current` gets. A caller that sends a record there without `choose` subtracts its size.
         self.remaining_bytes = 0
 
-    def choose(self, available: Sequence[int], size_bytes: int) -> int:
-        """Return the partition for a record of `size_bytes` bytes, chosen from the non-empty list `available`."""
-        if self.remaining_bytes <= 0 or self.current not in available:
+    def choose(self, available: Sequence[int], size_bytes: int, *, has_room: bool = False) -> int:
+        """Return the partition for a record of `size_bytes` bytes, chosen from the non-empty list `available`.
+
+        `has_room` says that the record fits into an open batch of `current`. It then stays there.
+        """
+        if (self.remaining_bytes <= 0 and not has_room) or self.current not in available:
             others = [partition for partition in available if partition != self.current] or available
             self.current = others[self._rng.randint(0, len(others) - 1)]
             self.remaining_bytes = self._size_bytes

@@ -112,7 +112,8 @@ class Producer(Generic[SentKeyT, SentValueT]):
         writer = self.writer
         if not writer.cluster.fork_mark[0]:
             writer.cluster.check_process()
-        intake, sender, delivery, now_ms = writer.intake, writer.sender, None, self._wall_ms()
+        sender, now_ms = writer.sender, self._wall_ms()
+        delivery: Delivery | None = None
         # Most records go straight into an open batch. That path makes as few calls as it can.
         batches = writer.plain_batches.get(topic) if type(topic) is str else None
         if batches is not None and (on_delivery is None or callable(on_delivery)):
@@ -122,28 +123,31 @@ class Producer(Generic[SentKeyT, SentValueT]):
             record = key, value, now_ms if timestamp_ms is None else timestamp_ms, headers
             extra_bytes = 0 if on_delivery is None else ON_DELIVERY_BYTES
             if key is None and partition is None:
-                delivery = intake.append_keyless(topic, batches, record, extra_bytes)
+                delivery = writer.intake.append_keyless(topic, batches, record, extra_bytes)
             else:
                 delivery = append_to_open(batches, partition, record, extra_bytes)
         if delivery is not None:
             sender.open_batches.update_counters()
             if on_delivery is not None:
-                delivery.add_done_callback(on_delivery)
-            needs_turn = False
+                delivery._report_to(on_delivery)
+            needs_turn, main_sender = False, delivery._outcome.main_sender
         else:
+            intake = writer.intake
             admitted = intake.admit(intake.prepare(topic, key, value, partition, timestamp_ms, headers, on_delivery))
-            if not isinstance(admitted, Delivery):
+            if isinstance(admitted, asyncio.Future):
                 admitted = await admitted
-            delivery, needs_turn = admitted, sender.needs_turn
+            assert isinstance(admitted, Delivery)
+            delivery, needs_turn, main_sender = admitted, sender.needs_turn, None
         if (handler := handler_sends.get()) is not None and handler.is_open and writer.transactions is None:
             delivery._set_sender(handler)
             handler.add(delivery, sender.failures)
-        elif not delivery._set_sender(task := asyncio.current_task(sender.loop)):
+        elif (task := asyncio.current_task(sender.loop)) is not main_sender and not delivery._set_sender(task):
             sender.on_sender_late(delivery, task)
-        if needs_turn or now_ms not in sender.without_turn_ms:
+        if needs_turn or not sender.turn_start_ms <= now_ms < sender.turn_end_ms:
             # Yield, so that a tight loop of sends does not starve the sender task.
             sender.wake()
             await asyncio.sleep(0)
+            sender.start_turn_of_sends()
         return delivery
 
     async def send_and_wait(

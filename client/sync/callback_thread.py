@@ -21,8 +21,8 @@ class CallbackThread:
     """A `CallbackRunner`. Its thread starts with the first callback."""
 
     def __init__(self, loop_thread: LoopThread, sender: Sender) -> None:
-        self._loop_thread = loop_thread
-        self._sender = sender
+        self.loop_thread = loop_thread
+        self.sender = sender
         #: Each entry has the work and the number of its callbacks. None ends the thread.
         self._queue: ThreadQueue[tuple[Callable[[], object], int] | None] = new_queue()
         #: One future for each entry that has not been run.
@@ -34,8 +34,8 @@ class CallbackThread:
         if self._thread is None and not self._start():
             work()
             return
-        self._sender.take_memory(callback_count * ON_DELIVERY_BYTES)
-        self._unfinished.append(self._loop_thread.loop.create_future())
+        self.sender.take_memory(callback_count * ON_DELIVERY_BYTES)
+        self._unfinished.append(self.loop_thread.loop.create_future())
         self._queue.put((work, callback_count))
 
     def unfinished(self) -> "list[asyncio.Future[None]]":
@@ -60,13 +60,13 @@ class CallbackThread:
         return True
 
     def _serve(self) -> None:
-        self._loop_thread.callback_thread_id = threading.get_ident()
+        self.loop_thread.callback_thread_id = threading.get_ident()
         # A logging handler may hold its lock while it waits in `flush` for a callback that logs.
         relay().loop_threads.add(threading.get_ident())
         while self._run_next():
             pass
         relay().loop_threads.discard(threading.get_ident())
-        self._loop_thread.callback_thread_id = None
+        self.loop_thread.callback_thread_id = None
 
     def _run_next(self) -> bool:
         if (entry := self._queue.get()) is None:
@@ -78,9 +78,9 @@ class CallbackThread:
             log.exception(EXIT_IN_CALLBACK)
         except BaseException:
             log.exception("a callback of a send has failed")
-        self._loop_thread.call_soon(partial(self._on_finished, callback_count))
+        self.loop_thread.call_soon(partial(self._on_finished, callback_count))
         return True
 
     def _on_finished(self, callback_count: int) -> None:
-        self._sender.release_memory(callback_count * ON_DELIVERY_BYTES)
+        self.sender.release_memory(callback_count * ON_DELIVERY_BYTES)
         self._unfinished.popleft().set_result(None)

@@ -66,7 +66,7 @@ class Writer:
             delivery = await self.site.call(producer.send(topic, value, **place, on_delivery=on_delivery), 0.3)
             if on_delivery is None and self.site.chance(0.3):
                 sent.unwatched = delivery
-                delivery._outcome.add_done_callback(lambda _: report(*delivery._result()))
+                delivery._outcome.add_done_callback(lambda _: report(*delivery._own_result()))
             elif on_delivery is None:
                 delivery.add_done_callback(report)
             sent.has_returned = True

@@ -196,6 +196,7 @@ class FakeCluster:
         # Its commits have topic names, as those of Apache Kafka 4.0.
         self.versions = {api: api.versions for api in SERVED} | {offsets.OFFSET_COMMIT: range(1, 10)}
         self.versions |= dict(versions or {})
+        self.acquires_parts_of_batches = False
         self.brokers = {node_id: FakeBroker(node_id, self) for node_id in range(1, brokers + 1)}
         self.topics: dict[str, FakeTopic] = {}
         self.groups = FakeGroups(lambda: (self.brokers[1].endpoint.host, self.brokers[1].endpoint.port))
@@ -362,6 +363,7 @@ def answer_versions(broker: FakeBroker, request: Any) -> Response:
             SupportedFeatureKey(name="transaction.version", max_version=2),
             SupportedFeatureKey(name="metadata.version", min_version=21, max_version=21),
         ],
+        acquires_parts_of_batches=broker.cluster.acquires_parts_of_batches,
         finalized_features_epoch=1,
         finalized_features=[
             FinalizedFeatureKey(

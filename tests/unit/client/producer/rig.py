@@ -25,6 +25,7 @@ def run(
     brokers: int = 3,
     versions: dict[Api, range] | None = None,
     clock: Clock | None = None,
+    value_serializer=None,
     **settings: Setting,
 ) -> None:
     async def main() -> None:
@@ -33,7 +34,7 @@ def run(
             given = {name.replace("_", "."): value for name, value in settings.items()}
             config = {"bootstrap.servers": fake.bootstrap_servers} | defaults | given
             cluster = Cluster(producer_config(config), auto_create=True, clock=clock)
-            async with Producer(config, cluster=cluster) as producer:
+            async with Producer(config, cluster=cluster, value_serializer=value_serializer) as producer:
                 await scenario(fake, producer)
 
     asyncio.run(main())

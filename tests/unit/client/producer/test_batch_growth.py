@@ -1,8 +1,8 @@
 """Batches grow under load, and a producer still delivers all that it would with batches of batch.size."""
 
 import asyncio
-from contextvars import ContextVar
-from itertools import cycle
+from contextvars import Context, ContextVar
+from itertools import cycle, groupby
 
 import pytest
 
@@ -14,10 +14,19 @@ from client.producer.sequence_history import ProducerId
 from cluster.errors import ErrorCode
 from cluster.host.clock import SystemClock
 from cluster.ids import TopicPartition
+from cluster.records.batch import parse_header
 from cluster.wire.codec import records_view
 from cluster.wire.messages.produce import PRODUCE
+from cluster.wire.messages.share_fetch import SHARE_FETCH
 from tests.unit.client.fake_cluster import answer_produce
 from tests.unit.client.producer.rig import VALUES, refusal, run, sizes
+
+
+class StoppedClock(SystemClock):
+    """No batch is sent because the machine is slow."""
+
+    def now_ms(self):
+        return 0
 
 
 @pytest.mark.parametrize(
@@ -106,6 +115,60 @@ def test_records_without_a_key_switch_partitions_after_batch_size():
     run(scenario, brokers=1, linger_ms=100)
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("value_serializer", [None, bytes])
+def test_records_without_a_key_stay_with_their_grown_batch_and_then_switch_partitions(value_serializer):
+    async def scenario(fake, producer):
+        fake.add_topic("orders", 3)
+        for _ in range(2):
+            deliveries = [await producer.send("orders", value) for value in VALUES]
+            await producer.flush()
+        partitions = [(await each).partition for each in deliveries]
+        assert 100 < max(len(list(same)) for _, same in groupby(partitions)) < 300
+
+    run(scenario, brokers=1, linger_ms=100, clock=StoppedClock(), value_serializer=value_serializer)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("has_share_groups", "acquires_parts", "records_max"),
+    [(True, False, 250), (True, True, 1000), (False, False, 1000)],
+)
+def test_a_batch_exceeds_250_records_only_if_no_share_fetch_acquires_all(has_share_groups, acquires_parts, records_max):
+    async def scenario(fake, producer):
+        fake.add_topic("orders")
+        fake.versions[SHARE_FETCH] = SHARE_FETCH.versions if has_share_groups else range(0)
+        fake.acquires_parts_of_batches = acquires_parts
+        for _ in range(3):
+            for _ in range(1500):
+                await producer.send("orders", bytes(200), key=b"k")
+            await producer.flush()
+        batches = [request.topic_data[0].partition_data[0].records for request in fake.requests_of(PRODUCE)]
+        assert 0.9 < max(parse_header(each).record_count for each in batches) / records_max < 1.1
+
+    run(scenario, brokers=1, linger_ms=100, clock=StoppedClock())
+
+
+def test_a_callback_of_a_caller_without_context_variables_sets_none_for_the_next():
+    name, seen = ContextVar("name"), []
+
+    def report(*_):
+        seen.append(name.get(None))
+        name.set("earlier")
+
+    async def send_all(producer):
+        for _ in range(3):
+            await producer.send("orders", b"", key=b"k", on_delivery=report)
+        await producer.flush()
+
+    async def scenario(fake, producer):
+        fake.add_topic("orders")
+        await asyncio.create_task(send_all(producer), context=Context())
+        assert seen == [None] * 3
+
+    run(scenario, brokers=1, linger_ms=60_000)
+
+
 def test_each_callback_of_a_batch_runs_in_its_own_context_also_after_another_has_raised():
     number, seen, errors = ContextVar("number"), [], []
 
@@ -170,7 +233,7 @@ def test_batches_grow_only_as_far_as_the_link_carries_them_in_time(bytes_per_ms,
     ids=["equal", "mixed", "rarely large", "small after large", "a large one first"],
 )
 def test_a_batch_grows_only_to_about_250_records(sizes):
-    """Other clients' share consumers acquire whole batches. In `sizes`, None stands for a flush."""
+    """A share fetch may acquire a whole batch. In `sizes`, None stands for a flush."""
 
     def send_all():
         while batches := accumulator.drain([partition], 2**20, 0):

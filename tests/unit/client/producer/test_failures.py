@@ -110,6 +110,26 @@ def test_each_task_that_flushes_gets_the_failures_of_its_own_records_and_no_othe
     run(scenario, linger_ms=60_000)
 
 
+def test_tasks_that_share_a_batch_each_get_the_number_of_their_own_failed_records():
+    async def send_and_flush(producer, record_count):
+        for _ in range(record_count):
+            await producer.send("orders", b"x")
+            await asyncio.sleep(0)
+        await all_have_sent.wait()
+        with pytest.raises(ClientError, match=f": {record_count} records could not be sent"):
+            await producer.flush()
+
+    async def scenario(fake, producer):
+        fake.add_topic("orders")
+        await producer.partitions_for("orders")
+        fake.script(PRODUCE, DENIED)
+        await asyncio.gather(*(send_and_flush(producer, record_count) for record_count in (5, 3, 7)))
+        assert len(fake.requests_of(PRODUCE)) == 1
+
+    all_have_sent = asyncio.Barrier(3)
+    run(scenario, linger_ms=60_000)
+
+
 def test_a_failure_is_raised_to_its_sender_also_after_another_task_has_got_it():
     async def scenario(fake, producer):
         await send_denied(fake, producer)

@@ -10,7 +10,7 @@ from client.consumer.record_reader import read_in_c, read_in_python
 from client.producer import encoder, partitioner
 from client.producer.accumulator import Batch
 from client.producer.buffer_memory import BufferMemory
-from client.producer.delivery import Counters, Delivery
+from client.producer.delivery import Counters, SentRecord
 from client.producer.open_batches import OpenBatches, append_to_open, append_to_open_in_python
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
@@ -85,7 +85,7 @@ def append_all(append, sends, memory_bytes=10**6, batch_bytes=10**6):
     table.close_all()
     assert memory.free_bytes == memory_bytes - sum(each.size_bytes for each in batches) >= 0
     assert counters.pending == sum(map(bool, deliveries)) == sum(each.record_count - 1 for each in batches)
-    slots = [each and [getattr(each, name) for name in Delivery.__slots__] for each in deliveries]
+    slots = [each and [getattr(each, name) for name in SentRecord.__slots__] for each in deliveries]
     return slots, [(each.encoded, each.size_bytes) for each in batches]
 
 
