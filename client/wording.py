@@ -35,3 +35,8 @@ def format_size(size_bytes: int | None) -> str:
         if size_bytes >= scale:
             return f"{size_bytes / scale:,.1f} {unit}"
     return f"{size_bytes} B"
+
+
+def some_of(names: set[str], shown: int = 5) -> str:
+    """List the first few names, and count the others."""
+    return ", ".join(sorted(names)[:shown]) + (f" and {len(names) - shown:,} more" if len(names) > shown else "")

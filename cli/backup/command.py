@@ -53,8 +53,8 @@ def backup(
       blumfeld backup /mnt/backups/prod --check
     """
     from cli.backup import run
-    from tools.backup.patterns import Patterns
     from tools.backup.topic_choice import ALL_TOPICS, TopicChoice
+    from tools.copying.patterns import Patterns
 
     if full and check:
         raise click.UsageError("--full and --check cannot be combined")

@@ -18,6 +18,7 @@ from cli.options import Target
 from cli.output import count, format_size, table
 from cli.terminal import echo
 from client.admin.health import use_current_broker
+from client.wording import some_of
 from cluster.bucket import names
 from cluster.bucket.bucket import Bucket
 from cluster.config.store import parse_store_url
@@ -29,17 +30,19 @@ from tools.backup.bucket_check import Needed, check_topics_are_known, find_losse
 from tools.backup.bucket_contents import RestoreMode, find_cluster, read_contents
 from tools.backup.bucket_report import group_lines, partition_lines, point_text
 from tools.backup.bucket_restore import BucketRestore
-from tools.backup.calls import BackupAdmin
 from tools.backup.folder import Folder
-from tools.backup.foreign_metadata import ForeignMetadata
-from tools.backup.manifest import BackupError, Manifest, user_partitions, user_topics, utc_text
-from tools.backup.patterns import describe_unmatched, unmatched
-from tools.backup.progress import Progress
-from tools.backup.replay_copy import is_ledger_denied
-from tools.backup.restore import ClusterRestore, Restore, RestoreOptions, some_of
+from tools.backup.manifest import Manifest, utc_text
+from tools.backup.restore import ClusterRestore, Restore, RestoreOptions
 from tools.backup.survey import survey_backup
 from tools.backup.topic_choice import ALL_TOPICS, TopicChoice
+from tools.copying.calls import BackupAdmin
+from tools.copying.contents import user_partitions, user_topics
+from tools.copying.errors import BackupError
+from tools.copying.foreign_metadata import ForeignMetadata
+from tools.copying.patterns import describe_unmatched, unmatched
+from tools.copying.progress import Progress
 from tools.replay.last_run import describe_lost_runs
+from tools.replay_ledger.copy import is_ledger_denied
 
 #: Unless --timeout is given, each step may take this long, which outlasts a failover or a restart.
 _STEP_TIMEOUT_MS: Final = 60_000

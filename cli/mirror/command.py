@@ -112,7 +112,7 @@ def mirror(
       blumfeld mirror --from kafka-1:9092 -b new-1:9092 --switch
     """
     from cli.mirror import run
-    from tools.backup.patterns import Patterns
+    from tools.copying.patterns import Patterns
     from tools.mirror.options import MirrorOptions
 
     if force and not switch:

@@ -9,13 +9,13 @@ from cli.failures import EXIT_UNDECIDED, CommandFailed, describe_os_error, exit_
 from cli.options import Target
 from cli.output import count, format_size, table
 from cli.terminal import echo
+from client.wording import some_of
 from cluster.diagnostics.printable import one_line
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from cluster.metadata.image import TopicImage
-from tools.backup.calls import BackupAdmin, NoBackupApis
-from tools.backup.manifest import BackupError
-from tools.backup.restore import some_of
+from tools.copying.calls import BackupAdmin
+from tools.copying.errors import BackupError, NoBackupApis
 from tools.mirror import switch as switching
 from tools.mirror.errors import MirrorError, SourceError, UncheckedError, at_source
 from tools.mirror.follower import Mirror, read_bounds

@@ -16,7 +16,7 @@ from cli.options import Target
 from cli.salvage.sending import send_committed
 from cli.terminal import echo
 from client.offsets import EARLIEST, LATEST
-from client.wording import count
+from client.wording import count, some_of
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import ZERO_UUID, TopicIdPartition, TopicPartition, Uuid
 from cluster.metadata.topic_names import INTERNAL_TOPICS
@@ -24,9 +24,8 @@ from cluster.seams import Disk
 from node.salvage.deleted_copy import read_erasures
 from node.salvage.recovery import StoredLog, stored_logs
 from node.salvage.stray_log import open_stray
-from tools.backup.calls import BackupAdmin
-from tools.backup.restore import some_of
-from tools.backup.survey import LogSurvey
+from tools.copying.calls import BackupAdmin
+from tools.copying.log_survey import LogSurvey
 
 
 class Stray(NamedTuple):

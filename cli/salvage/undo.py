@@ -27,7 +27,7 @@ from cluster.records.batch import iterate_batches
 from cluster.storage import DELETED_SEGMENTS
 from node.salvage.deleted_copy import read_owner
 from node.salvage.deleted_log import DeletedLog, Deletions, deleted_logs, find_log_directories
-from tools.backup.calls import BackupAdmin
+from tools.copying.calls import BackupAdmin
 
 #: Nothing removes records from the new topic, whatever the cluster's defaults and clocks are.
 _CONFIGS: Final = {"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}

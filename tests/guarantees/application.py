@@ -10,7 +10,7 @@ from client.consumer.consumer import Consumer
 from client.producer.producer import Producer
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
-from tools.backup.calls import BackupAdmin
+from tools.copying.calls import BackupAdmin
 
 PARTITIONS = 3
 #: Longer than a group's session and a transaction's timeout together.

@@ -15,8 +15,9 @@ from cluster.bucket.points import Point, PointLog, key_text, list_copies, missin
 from cluster.ids import TopicIdPartition, TopicPartition
 from cluster.seams import ObjectMissing
 from tools.backup.bucket_contents import BucketContents, RestoreMode, StoredLog, outer_segments
-from tools.backup.manifest import BackupError, user_partitions
-from tools.backup.progress import Progress, work_through
+from tools.copying.contents import user_partitions
+from tools.copying.errors import BackupError
+from tools.copying.progress import Progress, work_through
 
 #: Unless a check is thorough, it looks only for this many segments at each end of a longer history.
 LISTED_SEGMENTS_MAX = 500

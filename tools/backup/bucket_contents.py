@@ -6,6 +6,7 @@ from functools import partial
 from itertools import islice
 from typing import Final, NamedTuple
 
+from client.wording import some_of
 from cluster.bucket import names, tree
 from cluster.bucket.bucket import Bucket
 from cluster.bucket.documents import ObjectCorrupt
@@ -24,16 +25,10 @@ from cluster.records.batch import iterate_batches
 from cluster.seams import ObjectMissing
 from tools.backup.bucket_groups import behind, not_beyond, within_logs
 from tools.backup.bucket_histories import describe_conflict, other_history
-from tools.backup.manifest import (
-    BackupError,
-    Manifest,
-    PartitionCopy,
-    only_topics,
-    user_partitions,
-    utc_text,
-)
-from tools.backup.progress import Progress, work_through
-from tools.backup.restore import PRODUCER_ID_MARGIN, some_of
+from tools.backup.manifest import Manifest, PartitionCopy, only_topics, utc_text
+from tools.copying.contents import PRODUCER_ID_MARGIN, user_partitions
+from tools.copying.errors import BackupError
+from tools.copying.progress import Progress, work_through
 
 #: How often a manifest is looked up again, because a living cluster has replaced it.
 _ATTEMPTS: Final = 3

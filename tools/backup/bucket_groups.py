@@ -5,7 +5,8 @@ from collections.abc import Mapping
 from client.offsets import OffsetAndMetadata
 from cluster.bucket.state import SavedGroup, SavedOffset
 from cluster.ids import TopicIdPartition, TopicPartition
-from tools.backup.manifest import GroupOffsets, PartitionCopy
+from tools.backup.manifest import PartitionCopy
+from tools.copying.contents import GroupOffsets
 
 Groups = Mapping[str, SavedGroup]
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 
-from client.wording import count
+from client.wording import count, some_of
 from cluster.bucket.points import Point, key_text
 from cluster.ids import TopicPartition
 from cluster.metadata.remote_log import COPY_DISABLE, is_set
@@ -10,8 +10,8 @@ from cluster.metadata.topic_names import SCHEMAS
 from tools.backup.bucket_check import is_sampled
 from tools.backup.bucket_contents import BucketContents, RestoreMode
 from tools.backup.bucket_groups import behind, within_logs
-from tools.backup.manifest import Manifest, user_partitions, utc_text
-from tools.backup.restore import some_of
+from tools.backup.manifest import Manifest, utc_text
+from tools.copying.contents import user_partitions
 
 
 def point_text(point: Point, now_ms: int) -> str:

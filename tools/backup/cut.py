@@ -21,12 +21,13 @@ from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import NO_LEADER
 from cluster.metadata.topic_names import INTERNAL_TOPICS
 from cluster.wire.messages.backup import HOLD_MS_MAX
-from tools.backup.calls import BackupAdmin
-from tools.backup.foreign_metadata import ForeignMetadata
 from tools.backup.group_reader import GroupReader
-from tools.backup.manifest import BackupError, GroupOffsets, user_partitions
-from tools.backup.share_starts import with_share_starts
 from tools.backup.topic_choice import ALL_TOPICS, TopicChoice
+from tools.copying.calls import BackupAdmin
+from tools.copying.contents import GroupOffsets, user_partitions
+from tools.copying.errors import BackupError
+from tools.copying.foreign_metadata import ForeignMetadata
+from tools.copying.share_starts import with_share_starts
 
 #: How long commits may be held in the first attempt. The time doubles whenever it was too short.
 _HOLD_MS_FIRST: Final = 1000

@@ -27,13 +27,14 @@ from cluster.seams import Buffer
 from tools.backup.manifest import (
     BATCH_FILE_NAME,
     MAGIC,
-    BackupError,
     BatchFile,
     Manifest,
     PartitionCopy,
     parse_manifest,
     render_manifest,
 )
+from tools.copying.calls import CHUNK_BYTES
+from tools.copying.errors import BackupError
 
 # Windows has no backups, but other commands import this module there.
 with suppress(ImportError):
@@ -41,8 +42,6 @@ with suppress(ImportError):
 
     from cluster.host.disk import sync_descriptor
 
-#: Batches are fetched, read and restored in chunks of about this size. A larger batch is a chunk of its own.
-CHUNK_BYTES: Final = 2 * 2**20
 #: No broker accepts a larger batch.
 _BATCH_BYTES_MAX: Final = 100 * 2**20
 _MANIFEST: Final = "manifest"

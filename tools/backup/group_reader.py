@@ -18,9 +18,9 @@ from cluster.records.batch import iterate_batches
 from cluster.records.record import Record, decode_records
 from cluster.wire.codec import decode_message
 from cluster.wire.messages.internal_records import OffsetCommitKey
-from tools.backup.calls import BackupAdmin
-from tools.backup.manifest import GroupOffsets, only_partitions, user_partitions
-from tools.backup.progress import work_through
+from tools.copying.calls import BackupAdmin
+from tools.copying.contents import GroupOffsets, only_partitions, user_partitions
+from tools.copying.progress import work_through
 
 #: A key of `__consumer_offsets` begins with its version.
 _VERSION_SIZE: Final = 2

@@ -3,13 +3,11 @@
 from functools import partial
 
 from cluster.ids import TopicPartition, Uuid
-from cluster.records.batch import BatchHeader
-from cluster.records.record import trim_batch
-from cluster.seams import Buffer
-from tools.backup.calls import BackupAdmin
 from tools.backup.folder import Folder
 from tools.backup.manifest import PartitionCopy
-from tools.backup.progress import Progress
+from tools.copying.calls import BackupAdmin
+from tools.copying.fetched_batches import from_offset
+from tools.copying.progress import Progress
 
 
 async def restore_log(
@@ -32,13 +30,3 @@ async def restore_log(
         progress.advance(len(data), len(data))
     if closing_batches:
         await send(closing_batches, previous_end_offset=end_offset)
-
-
-def from_offset(data: bytes, position: int, header: BatchHeader, start_offset: int) -> Buffer:
-    """Return the batches from `position` on, without the records below `start_offset`.
-
-    Every replica's first segment then begins at the log start offset, which no crash can move back.
-    """
-    if header.base_offset >= start_offset:
-        return memoryview(data)[position:]
-    return trim_batch(data, header, position, start_offset) + data[position + header.size :]

@@ -8,18 +8,19 @@ import hashlib
 import json
 import re
 import time
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import asdict, dataclass, field, fields, replace
 from io import BufferedIOBase
 from typing import Any, Final, TypeVar
 
 from client.offsets import OffsetAndMetadata
 from cluster.ids import TopicIdPartition, TopicPartition, format_uuid, parse_uuid
-from cluster.metadata.image import MetadataImage, TopicImage
+from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import ResourceType
 from cluster.metadata.serde import codec
 from cluster.metadata.snapshot import MetadataSnapshot, image_of, snapshot_of
 from cluster.metadata.topic_names import INTERNAL_TOPICS
+from tools.copying.contents import GroupOffsets, only_partitions, user_partitions
 
 T = TypeVar("T")
 
@@ -30,10 +31,6 @@ MAGIC: Final = b"blumfeld-backup "
 BATCH_FILE_NAME: Final = re.compile(r"[0-9a-f]{24}\.log")
 _FIRST_LINE: Final = re.compile(MAGIC + rb"([0-9]{1,9}) ([0-9a-f]{64})\n")
 _FIRST_LINE_BYTES_MAX: Final = 100
-
-
-class BackupError(Exception):
-    """A backup or restore is refused or has failed. The message gives the cause and a fix."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -67,16 +64,6 @@ class PartitionCopy:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class GroupOffsets:
-    """The committed offsets of a group, or the start offsets of a share group."""
-
-    is_share: bool
-    offsets: Mapping[TopicPartition, OffsetAndMetadata]
-    #: The partitions that a share group has been assigned, but in which it has no start offset yet. Not stored.
-    unstarted: frozenset[TopicPartition] = frozenset()
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
 class Manifest:
     #: Identifies the cluster that was backed up.
     fingerprint: str
@@ -105,18 +92,6 @@ class Manifest:
         return not (self.skipped or self.overtaken)
 
 
-def user_topics(metadata: MetadataImage) -> list[TopicImage]:
-    """Return the topics that a backup holds: all but those of the coordinators."""
-    return [metadata.topics[topic_id] for name, topic_id in metadata.topic_ids.items() if name not in INTERNAL_TOPICS]
-
-
-def user_partitions(metadata: MetadataImage) -> Iterator[tuple[TopicIdPartition, TopicPartition]]:
-    """Yield each partition of `user_topics`, by id and by name."""
-    for topic in user_topics(metadata):
-        for number in range(len(topic.partitions)):
-            yield TopicIdPartition(topic.topic_id, number), TopicPartition(topic.name, number)
-
-
 def metadata_of_topics(metadata: MetadataImage, names: Collection[str]) -> MetadataImage:
     """Return the metadata without the other topics and their configs."""
     topic_ids = {name: topic_id for name, topic_id in metadata.topic_ids.items() if name in names}
@@ -142,15 +117,6 @@ def only_topics(manifest: Manifest, names: Collection[str]) -> Manifest:
         skipped=frozenset(key for key in manifest.skipped if key.topic in names or key.topic in INTERNAL_TOPICS),
         overtaken=frozenset(key for key in manifest.overtaken if key.topic in names),
     )
-
-
-def only_partitions(groups: Mapping[str, GroupOffsets], keys: Collection[TopicPartition]) -> dict[str, GroupOffsets]:
-    """Return the groups that have offsets in these partitions, with only those offsets."""
-    return {
-        group_id: replace(group, offsets=offsets)
-        for group_id, group in groups.items()
-        if (offsets := {key: at for key, at in group.offsets.items() if key in keys})
-    }
 
 
 def render_manifest(manifest: Manifest) -> bytes:

@@ -13,12 +13,12 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
 from cluster.records.batch import iterate_batches
 from cluster.seams import Buffer
-from tools.backup.calls import BackupAdmin, ServingLeader
 from tools.backup.compaction_configs import delete_retention_ms_of, read_compaction_configs
-from tools.backup.fetched_batches import checked_batches, has_diverged, whole_batches
 from tools.backup.folder import BatchWriter, Folder
 from tools.backup.manifest import PartitionCopy
-from tools.backup.progress import Progress
+from tools.copying.calls import BackupAdmin, ServingLeader
+from tools.copying.fetched_batches import checked_batches, has_diverged, whole_batches
+from tools.copying.progress import Progress
 
 #: A file is closed once it has this size. Deleted records leave the backup with their file.
 FILE_BYTES: Final = 128 * 2**20

@@ -5,8 +5,10 @@ from typing import Final, NamedTuple
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.remote_log import COPY_DISABLE, is_set
 from cluster.metadata.topic_names import REPLAY_LEDGER
-from tools.backup.manifest import BackupError, metadata_of_topics, user_topics
-from tools.backup.patterns import Patterns, unmatched
+from tools.backup.manifest import metadata_of_topics
+from tools.copying.contents import user_topics
+from tools.copying.errors import BackupError
+from tools.copying.patterns import Patterns, unmatched
 
 
 class TopicChoice(NamedTuple):

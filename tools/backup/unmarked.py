@@ -13,10 +13,10 @@ from cluster.errors import KafkaError
 from cluster.ids import TopicIdPartition, TopicPartition
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import NO_LEADER
-from tools.backup.calls import BackupAdmin
 from tools.backup.folder import Folder
-from tools.backup.manifest import Manifest, PartitionCopy, user_partitions
-from tools.backup.restore import PRODUCER_ID_MARGIN
+from tools.backup.manifest import Manifest, PartitionCopy
+from tools.copying.calls import BackupAdmin
+from tools.copying.contents import PRODUCER_ID_MARGIN, user_partitions
 
 
 async def inherited_ends(admin: BackupAdmin, metadata: MetadataImage) -> dict[TopicIdPartition, int]:

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from cluster.config.keys import TOPIC_KEYS
 from cluster.config.losses import is_less_safe
-from tools.backup.inherited_configs import configs_to_set
+from tools.copying.inherited_configs import configs_to_set
 
 
 class SourceConfig(NamedTuple):

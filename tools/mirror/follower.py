@@ -7,18 +7,18 @@ from functools import partial
 from typing import Final
 
 from client.offsets import EARLIEST, LATEST
+from client.wording import some_of
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.mirroring import is_read_only, source_of
 from cluster.metadata.topic_names import REPLAY_LEDGER
 from cluster.wire.messages.fetch import PartitionData
-from tools.backup.calls import BackupAdmin
-from tools.backup.foreign_metadata import ForeignMetadata
-from tools.backup.manifest import BackupError
-from tools.backup.patterns import ALL_NAMES
-from tools.backup.progress import work_through
-from tools.backup.restore import some_of
+from tools.copying.calls import BackupAdmin
+from tools.copying.errors import BackupError
+from tools.copying.foreign_metadata import ForeignMetadata
+from tools.copying.patterns import ALL_NAMES
+from tools.copying.progress import work_through
 from tools.mirror.access import AccessCopy
 from tools.mirror.checkpoints import Checkpoint, read_checkpoints, write_checkpoints
 from tools.mirror.errors import MirrorError, SourceError, at_source, describe_failure

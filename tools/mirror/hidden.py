@@ -6,7 +6,7 @@ from typing import Final
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.topic_names import CONSUMER_OFFSETS, REPLAY_LEDGER, SCHEMAS
 from cluster.security.acls import Acl, AclResourceType, PatternType, Permission
-from tools.backup.calls import BackupAdmin
+from tools.copying.calls import BackupAdmin
 from tools.mirror.options import MirrorOptions
 
 #: Only a user who may describe all topics learns that this topic does not exist.

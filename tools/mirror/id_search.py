@@ -13,9 +13,9 @@ from client.errors import failure
 from client.offsets import EARLIEST
 from cluster.errors import ErrorCode
 from cluster.records.batch import iterate_batches
-from tools.backup.calls import BackupAdmin
-from tools.backup.fetched_batches import whole_batches
-from tools.backup.progress import work_through
+from tools.copying.calls import BackupAdmin
+from tools.copying.fetched_batches import whole_batches
+from tools.copying.progress import work_through
 from tools.mirror.ledger import Item, Kind, Ledger
 from tools.mirror.partition import PartitionMirror
 from tools.mirror.schema_ids import DifferingId

@@ -17,8 +17,8 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid
 from cluster.metadata.topic_names import MIRROR_LEDGER
 from cluster.records.record import NewRecord, build_batch
-from tools.backup.calls import BackupAdmin
-from tools.backup.records import RecordReader
+from tools.copying.calls import BackupAdmin
+from tools.copying.records import RecordReader
 
 T = TypeVar("T")
 

@@ -9,8 +9,8 @@ from typing import Final
 
 from client.offsets import EARLIEST
 from cluster.ids import TopicPartition, Uuid
-from tools.backup.calls import BackupAdmin
-from tools.backup.records import RecordReader
+from tools.copying.calls import BackupAdmin
+from tools.copying.records import RecordReader
 from tools.mirror.errors import at_source
 from tools.mirror.ledger import Item, Kind, Written
 

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from tools.backup.patterns import ALL_NAMES, Patterns
+from tools.copying.patterns import ALL_NAMES, Patterns
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -13,10 +13,9 @@ from cluster.records.batch import parse_header
 from cluster.records.record import decode_records
 from cluster.seams import Buffer
 from cluster.wire.messages.fetch import PartitionData
-from tools.backup.calls import BackupAdmin
-from tools.backup.fetched_batches import checked_batches, has_diverged, whole_batches
-from tools.backup.log_restore import from_offset
-from tools.backup.survey import LogSurvey
+from tools.copying.calls import BackupAdmin
+from tools.copying.fetched_batches import checked_batches, from_offset, has_diverged, whole_batches
+from tools.copying.log_survey import LogSurvey
 from tools.mirror.checkpoints import Checkpoint
 from tools.mirror.errors import MirrorError, SourceError, at_source
 from tools.mirror.live_keys import count_differing_keys

@@ -9,10 +9,10 @@ from cluster.metadata.image import MetadataImage, TopicImage
 from cluster.metadata.mirroring import is_read_only
 from cluster.metadata.remote_log import EpochStart
 from cluster.metadata.topic_names import REPLAY_LEDGER
-from tools.backup.calls import BackupAdmin
-from tools.backup.replay_copy import CopiedTopic, LedgerReader, ReplayCopy, read_epochs
-from tools.backup.replay_entries import LedgerEntries
+from tools.copying.calls import BackupAdmin
 from tools.mirror.errors import at_source
+from tools.replay_ledger.copy import CopiedTopic, LedgerReader, ReplayCopy, read_epochs
+from tools.replay_ledger.entries import LedgerEntries
 
 #: The time until which entries are missing is rounded up to this, so that not every round writes it.
 _LOSS_STEP_MS: Final = 60_000

@@ -10,13 +10,13 @@ from typing import Final, NamedTuple
 from client.schemas.records.codec import Codec
 from client.schemas.records.codec_factory import codec_of
 from client.schemas.registry import SchemaText
+from client.wording import some_of
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition, Uuid, format_uuid
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.mirroring import is_read_only, source_of
-from tools.backup.calls import BackupAdmin
-from tools.backup.records import RecordReader
-from tools.backup.restore import some_of
+from tools.copying.calls import BackupAdmin
+from tools.copying.records import RecordReader
 from tools.mirror.errors import at_source
 from tools.mirror.used_ids import UsedIds
 

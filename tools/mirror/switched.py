@@ -4,9 +4,9 @@ from client.offsets import EARLIEST, LATEST
 from cluster.ids import TopicPartition, Uuid
 from cluster.metadata.image import MetadataImage
 from cluster.records.batch import parse_header
-from tools.backup.calls import BackupAdmin
-from tools.backup.fetched_batches import whole_batches
-from tools.backup.progress import work_through
+from tools.copying.calls import BackupAdmin
+from tools.copying.fetched_batches import whole_batches
+from tools.copying.progress import work_through
 from tools.mirror.errors import at_source
 from tools.mirror.ledger import LEDGER_TOPIC, Item, Kind, Ledger
 from tools.mirror.partition import is_same_batch

@@ -4,7 +4,7 @@ from collections.abc import Collection
 from typing import Final, NamedTuple
 
 from cluster.metadata.topic_names import REPLAY_LEDGER, SCHEMAS
-from tools.backup.patterns import describe_unmatched, unmatched
+from tools.copying.patterns import describe_unmatched, unmatched
 from tools.mirror.options import MirrorOptions
 
 #: These topics appear at their first use, so excluding one that does not exist is no mistake.

@@ -9,8 +9,8 @@ from cluster.metadata.image import TopicImage
 from cluster.records.batch import BatchHeader, iterate_batches
 from cluster.records.record import decode_records
 from cluster.seams import Buffer
-from tools.backup.calls import BackupAdmin
-from tools.backup.fetched_batches import whole_batches
+from tools.copying.calls import BackupAdmin
+from tools.copying.fetched_batches import whole_batches
 
 _SAMPLE_BYTES: Final = 64 * 1024
 _LAST_OFFSETS: Final = 100

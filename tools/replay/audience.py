@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
-from tools.backup.restore import some_of
+from client.wording import some_of
 
 
 class Audience(StrEnum):

@@ -4,14 +4,14 @@ from collections.abc import Collection
 from typing import Final
 
 from client.network.metadata import TopicMetadata
+from client.wording import some_of
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.topic_names import REPLAY_LEDGER
 from cluster.records.record import ControlType, read_end_txn_marker
-from tools.backup.calls import BackupAdmin
-from tools.backup.manifest import BackupError
-from tools.backup.records import RecordReader
-from tools.backup.replay_copy import LEDGER_PARTITION
-from tools.backup.restore import some_of
+from tools.copying.calls import BackupAdmin
+from tools.copying.errors import BackupError
+from tools.copying.records import RecordReader
+from tools.replay_ledger.copy import LEDGER_PARTITION
 
 TRANSACTIONAL_ID_PREFIX: Final = "blumfeld-replay."
 #: A copy goes on without its warning if a coordinator is offline for this long.

@@ -1,7 +1,7 @@
 """Remembers which records were sent where, in a compacted topic that is written in the same transactions.
 
 A group's offset cannot do that: after a filtered run it would either hide the other records or repeat the sent ones,
-and it expires. `tools/backup/replay_entries.py` has the format, which restores and mirrors write too.
+and it expires. `tools/replay_ledger/entries.py` has the format, which restores and mirrors write too.
 """
 
 from collections.abc import AsyncIterator, Iterable, Iterator, Mapping
@@ -18,8 +18,8 @@ from client.producer.producer import Producer
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import format_uuid
 from cluster.metadata.topic_names import REPLAY_LEDGER
-from tools.backup.replay_copy import LEDGER_PARTITION
-from tools.backup.replay_entries import (
+from tools.replay_ledger.copy import LEDGER_PARTITION
+from tools.replay_ledger.entries import (
     BLOCK_OFFSETS,
     FORMER_IDS,
     LOST_UNTIL,

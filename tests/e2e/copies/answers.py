@@ -15,8 +15,8 @@ from cluster.host.stores import open_bucket
 from cluster.seams import StoreError
 from tests.e2e.harness import wait_for
 from tools.backup.bucket_contents import find_cluster, read_contents
-from tools.backup.manifest import BackupError
-from tools.backup.progress import Progress
+from tools.copying.errors import BackupError
+from tools.copying.progress import Progress
 
 TOPICS = ("orders", "users", "emptied", "jobs", "dlq.jobs", "large", "encoded")
 SETTINGS = {

@@ -13,8 +13,8 @@ from client.offsets import OffsetAndMetadata
 from cluster.ids import TopicPartition
 from tests.e2e.copies.backed_up_topics import write
 from tests.e2e.harness import running_cluster, wait_for
-from tools.backup.calls import BackupAdmin
-from tools.backup.patterns import Patterns
+from tools.copying.calls import BackupAdmin
+from tools.copying.patterns import Patterns
 from tools.mirror.follower import Mirror
 from tools.mirror.options import MirrorOptions
 

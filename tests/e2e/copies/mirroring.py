@@ -8,8 +8,8 @@ from client.offsets import EARLIEST
 from cluster.ids import TopicPartition
 from cluster.records.batch import iterate_batches, stamp
 from tests.e2e.harness import BLUMFELD
-from tools.backup.calls import BackupAdmin
-from tools.backup.fetched_batches import whole_batches
+from tools.copying.calls import BackupAdmin
+from tools.copying.fetched_batches import whole_batches
 
 
 @contextmanager

@@ -7,10 +7,10 @@ import pytest
 from blumfeld import Admin, NewTopic, OffsetAndMetadata, Producer, TopicPartition
 from client.group.membership import Identity
 from tests.e2e.harness import blumfeld, running_cluster, wait_for
-from tools.backup import calls
-from tools.backup.calls import BackupAdmin
 from tools.backup.cut import take_cut
 from tools.backup.folder import Folder
+from tools.copying import calls
+from tools.copying.calls import BackupAdmin
 
 pytestmark = pytest.mark.release
 

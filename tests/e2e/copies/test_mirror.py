@@ -18,7 +18,7 @@ from tests.e2e.copies.backed_up_topics import bounds, read, write
 from tests.e2e.copies.mirror_sides import Side, command, commands_of, copy, copy_once, side, with_mirror
 from tests.e2e.copies.mirroring import batches, following
 from tests.e2e.harness import blumfeld, running_cluster, wait_for
-from tools.backup.calls import BackupAdmin
+from tools.copying.calls import BackupAdmin
 from tools.mirror import switch as switching
 from tools.mirror.errors import MirrorError
 from tools.mirror.follower import Mirror

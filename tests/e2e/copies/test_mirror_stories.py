@@ -26,9 +26,9 @@ from tests.e2e.copies.mirror_sides import command, copy, side
 from tests.e2e.copies.mirroring import batches
 from tests.e2e.harness import blumfeld, wait_for
 from tests.unit.broker.api.guards.guarded import entry
-from tools.backup.calls import BackupAdmin
 from tools.backup.folder import Folder
-from tools.backup.patterns import Patterns
+from tools.copying.calls import BackupAdmin
+from tools.copying.patterns import Patterns
 from tools.mirror import switch as switching
 from tools.mirror.errors import MirrorError
 from tools.mirror.follower import Mirror

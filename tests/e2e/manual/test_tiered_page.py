@@ -14,8 +14,8 @@ from testkit.local.free_ports import free_ports
 from tests.e2e.harness import blumfeld, wait_for
 from tests.e2e.shell import run
 from tools.backup.bucket_contents import find_cluster, read_contents
-from tools.backup.manifest import BackupError
-from tools.backup.progress import Progress
+from tools.copying.errors import BackupError
+from tools.copying.progress import Progress
 
 pytestmark = pytest.mark.release
 

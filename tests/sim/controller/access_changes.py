@@ -29,7 +29,7 @@ from tests.sim.simulator.clients import NAMES_ONLY, create_topics
 from tests.sim.simulator.loop import Violation
 from tests.sim.simulator.real_clients import connect
 from tests.sim.simulator.world import LOGIN_PORT
-from tools.backup.calls import BackupAdmin
+from tools.copying.calls import BackupAdmin
 
 _TOPICS = ("guarded-a", "guarded-b")
 _MECHANISMS = {"alice": "PLAIN", "bob": "SCRAM-SHA-512"}

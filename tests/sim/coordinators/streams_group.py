@@ -25,7 +25,7 @@ from tests.sim.injection.strikes import Strikes
 from tests.sim.scenario import STREAMS_SESSION_MS
 from tests.sim.simulator.loop import Violation
 from tests.sim.simulator.real_clients import connect
-from tools.backup.calls import BackupAdmin
+from tools.copying.calls import BackupAdmin
 
 _READING, _COUNTING = "reading", "counting"
 _FORGOTTEN = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.GROUP_ID_NOT_FOUND)

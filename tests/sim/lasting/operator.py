@@ -15,7 +15,7 @@ from cluster.errors import KafkaError
 from tests.sim.injection.schedule import LastingKind
 from tests.sim.lasting.faults import PROCESSES
 from tests.sim.simulator.real_clients import connect
-from tools.backup.calls import BackupAdmin
+from tools.copying.calls import BackupAdmin
 
 log = logging.getLogger(__name__)
 

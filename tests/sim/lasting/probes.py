@@ -13,7 +13,7 @@ from cluster.metadata.topic_names import INTERNAL_TOPICS
 from tests.sim.lasting.faults import SMALL_DISK_BYTES
 from tests.sim.simulator.loop import Violation
 from tests.sim.simulator.real_clients import connect
-from tools.backup.calls import BackupAdmin
+from tools.copying.calls import BackupAdmin
 
 #: Each broker leads one partition of this topic at first.
 EXPIRING = tuple(TopicPartition("expiring", number) for number in range(3))

@@ -11,7 +11,7 @@ from cluster.ids import TopicPartition
 from cluster.metadata.cluster_state import DEFAULT_OF_TWO_REPLICAS
 from controller.replica_defaults import BROKERS_WAIT_MS
 from tests.sim.replication.site import Site
-from tools.backup.calls import BackupAdmin
+from tools.copying.calls import BackupAdmin
 
 MIN_ISR = "min.insync.replicas"
 CLUSTER = ConfigResource(ResourceType.BROKER, "")

@@ -7,7 +7,7 @@ from client.producer.producer import Producer
 from client.share.consumer import ShareConsumer
 from tests.sim.simulator.host import SimClock, SimRng
 from tests.sim.simulator.world import bootstrap
-from tools.backup.calls import BackupAdmin
+from tools.copying.calls import BackupAdmin
 
 _CONFIGS = {
     BackupAdmin: client_config,

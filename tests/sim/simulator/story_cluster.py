@@ -10,7 +10,7 @@ from tests.sim.simulator.host import SimClock
 from tests.sim.simulator.real_clients import connect
 from tests.sim.simulator.wire import Weather
 from tests.sim.simulator.world import World
-from tools.backup.calls import BackupAdmin
+from tools.copying.calls import BackupAdmin
 
 
 class StoryCluster:

@@ -17,7 +17,7 @@ from cluster.wire.messages.topics import DeleteRecordsPartition, DeleteRecordsRe
 from tests.sim.injection.wrong_clocks import shift_clocks
 from tests.sim.tiering.tiered_cluster import T0, TieredCluster, simulated, value, values
 from tests.sim.tiering.tiered_steps import limit_disks
-from tools.backup.calls import BackupAdmin
+from tools.copying.calls import BackupAdmin
 from tools.reports.removals import RemovalAdmin
 
 ALL, NONE = [list(range(30))] * 3, [[]] * 3

@@ -21,7 +21,7 @@ from client.consumer.consumer import Consumer
 from client.producer.producer import Producer
 from cluster.ids import TopicPartition
 from tests.sim.tiering.tiered_cluster import TieredCluster, values
-from tools.backup.calls import BackupAdmin
+from tools.copying.calls import BackupAdmin
 
 NODES, PARTITIONS = (1, 2, 3), (0, 1)
 MISTAKES = ("retention", "deletion", "deletion of a compacted topic", "deletion of a tiered topic")

@@ -8,8 +8,8 @@ from tools.backup.bucket_check import find_losses
 from tools.backup.bucket_contents import RestoreMode, find_cluster, read_contents
 from tools.backup.bucket_restore import BucketRestore
 from tools.backup.manifest import only_topics
-from tools.backup.progress import Progress
 from tools.backup.restore import RestoreOptions
+from tools.copying.progress import Progress
 
 
 async def _latest_saved_offset(bucket, cluster, default):

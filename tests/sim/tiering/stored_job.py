@@ -17,7 +17,7 @@ from client.producer.producer import Producer
 from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from tests.sim.simulator.loop import Violation
-from tools.backup.calls import BackupAdmin
+from tools.copying.calls import BackupAdmin
 
 GROUP = "job"
 INPUT, OUTPUT, STATE = (TopicPartition(f"job-{name}", 0) for name in ("input", "output", "state"))

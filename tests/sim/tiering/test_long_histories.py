@@ -12,7 +12,7 @@ from tests.sim.tiering.tiered_cluster import T0, TieredCluster, simulated, value
 from tests.sim.tiering.tiered_steps import garbage, lose
 from tools.backup import bucket_check
 from tools.backup.bucket_contents import find_cluster, read_contents
-from tools.backup.progress import Progress
+from tools.copying.progress import Progress
 
 
 async def fill(lab, end=100):

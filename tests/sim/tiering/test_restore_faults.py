@@ -19,9 +19,9 @@ from tools.backup.backup import back_up
 from tools.backup.bucket_contents import RestoreMode, find_cluster, read_contents
 from tools.backup.bucket_restore import BucketRestore
 from tools.backup.folder import Folder
-from tools.backup.manifest import BackupError
-from tools.backup.progress import Progress
 from tools.backup.restore import RestoreOptions
+from tools.copying.errors import BackupError
+from tools.copying.progress import Progress
 
 TIERED = TopicPartition("tiered", 0)
 

@@ -33,9 +33,9 @@ from tests.sim.tiering.tiering import newest_point
 from tools.backup.bucket_check import find_losses
 from tools.backup.bucket_contents import RestoreMode, find_cluster, read_contents
 from tools.backup.bucket_report import group_lines
-from tools.backup.manifest import BackupError
-from tools.backup.progress import Progress
-from tools.backup.survey import LogSurvey
+from tools.copying.errors import BackupError
+from tools.copying.log_survey import LogSurvey
+from tools.copying.progress import Progress
 
 
 def restored(objects, check, mode=RestoreMode.ALL_RECORDS):

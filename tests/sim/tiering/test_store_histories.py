@@ -28,7 +28,7 @@ from tests.sim.simulator.store import StoreWeather
 from tests.sim.tiering.tiered_cluster import T0, TieredCluster
 from tests.sim.tiering.tiered_steps import COMPACTED, COPYING, next_point, restore
 from tests.unit.broker.api.guards.guarded import entry
-from tools.backup.manifest import BackupError
+from tools.copying.errors import BackupError
 
 SEEDS = range(5 if os.environ.get("BLUMFELD_TEST_LEVEL") == "all" else 1)
 AUTHORIZER = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"

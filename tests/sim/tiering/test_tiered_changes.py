@@ -18,7 +18,7 @@ from tests.sim.simulator.store import SimStore, StoreWeather
 from tests.sim.tiering.tiered_cluster import T0, TIERED, TieredCluster, simulated, value, values
 from tests.sim.tiering.tiered_steps import garbage, limit_disks, lost_cluster, restore
 from tools.backup.bucket_contents import find_cluster
-from tools.backup.manifest import BackupError
+from tools.copying.errors import BackupError
 
 NO_STORE = {"blumfeld.remote.storage.url": ""}
 

@@ -10,8 +10,8 @@ from tests.sim.tiering.tiered_cluster import T0, TieredCluster
 from tests.sim.tiering.tiering import needed_by, newest_point
 from tools.backup.bucket_contents import RestoreMode, find_cluster, read_contents
 from tools.backup.bucket_restore import BucketRestore
-from tools.backup.progress import Progress
 from tools.backup.restore import RestoreOptions
+from tools.copying.progress import Progress
 
 COPYING = {
     "blumfeld.remote.copied.topics": "t,job-*",

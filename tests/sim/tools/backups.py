@@ -19,11 +19,11 @@ from cluster.errors import KafkaError
 from cluster.ids import TopicPartition
 from tests.sim.simulator.story_cluster import StoryCluster
 from tools.backup.backup import back_up
-from tools.backup.calls import BackupAdmin
 from tools.backup.folder import Folder
-from tools.backup.manifest import BackupError
-from tools.backup.progress import Progress
 from tools.backup.restore import Restore, RestoreOptions
+from tools.copying.calls import BackupAdmin
+from tools.copying.errors import BackupError
+from tools.copying.progress import Progress
 
 PROPERTIES = {
     "offsets.topic.num.partitions": "2",

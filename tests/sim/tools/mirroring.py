@@ -26,9 +26,9 @@ from tests.sim.simulator.clients import create_topics
 from tests.sim.simulator.loop import Violation
 from tests.sim.simulator.real_clients import connect
 from tests.sim.simulator.world import World, bootstrap
-from tools.backup.calls import BackupAdmin
-from tools.backup.manifest import BackupError
-from tools.backup.patterns import Patterns
+from tools.copying.calls import BackupAdmin
+from tools.copying.errors import BackupError
+from tools.copying.patterns import Patterns
 from tools.mirror.errors import MirrorError
 from tools.mirror.follower import Mirror
 from tools.mirror.options import MirrorOptions

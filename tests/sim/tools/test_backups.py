@@ -14,12 +14,12 @@ from tests.levels import ALL, LEVEL_VARIABLE
 from tests.sim.applications.planted import Fault
 from tests.sim.simulator.story_cluster import StoryCluster
 from tests.sim.tools.backups import CONFIGS, PROPERTIES, TABLE, Backups, read, restore_folder, table_of
-from tools.backup import calls
 from tools.backup.backup import back_up
 from tools.backup.folder import Folder
 from tools.backup.group_reader import GroupReader
 from tools.backup.partition_copier import PartitionCopier
-from tools.backup.progress import Progress
+from tools.copying import calls
+from tools.copying.progress import Progress
 
 IS_ALL = os.environ.get(LEVEL_VARIABLE) == ALL
 FAULTS = [
@@ -127,7 +127,7 @@ def test_a_quiet_log_with_gaps_is_backed_up_although_its_tombstones_expire_at_on
 
 def test_a_long_backup_of_compacted_topics_succeeds_although_the_client_forgets_idle_topics(tmp_path, monkeypatch):
     monkeypatch.setattr(calls, "CHUNK_BYTES", 1)
-    monkeypatch.setattr("tools.backup.progress._PARTITIONS_AT_ONCE", 1)
+    monkeypatch.setattr("tools.copying.progress._PARTITIONS_AT_ONCE", 1)
 
     async def story(lab):
         async def fetch_slowly(*arguments):

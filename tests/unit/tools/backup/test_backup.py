@@ -26,9 +26,12 @@ from cluster.records.compression import CompressionType
 from cluster.records.record import ControlType, EndTxnMarker, assemble, build_end_txn_marker
 from tests.unit.broker.api.rig import partition_image
 from tests.unit.tools.backup.rig import KEY, Rig, batch_at
-from tools.backup import calls, cut, folder, partition_copier
+from tools.backup import cut, folder, partition_copier
 from tools.backup.backup import can_extend_compacted
-from tools.backup.manifest import BackupError, BatchFile, GroupOffsets, PartitionCopy
+from tools.backup.manifest import BatchFile, PartitionCopy
+from tools.copying import calls
+from tools.copying.contents import GroupOffsets
+from tools.copying.errors import BackupError
 from tools.replay.last_run import describe_lost_runs
 
 

@@ -12,9 +12,10 @@ import pytest
 
 from tests.unit.tools.backup.rig import Rig, batch_at
 from tools.backup.folder import Folder
-from tools.backup.manifest import BackupError, parse_manifest, render_manifest
-from tools.backup.progress import Progress
+from tools.backup.manifest import parse_manifest, render_manifest
 from tools.backup.survey import survey_backup
+from tools.copying.errors import BackupError
+from tools.copying.progress import Progress
 
 
 @pytest.fixture

@@ -11,9 +11,9 @@ import pytest
 from cluster.ids import Endpoint
 from tests.sim.applications.planted import Fault
 from tests.unit.tools.backup.rig import Rig, batch_at
-from tools.backup import calls
-from tools.backup.manifest import BackupError
 from tools.backup.partition_copier import PartitionCopier
+from tools.copying import calls
+from tools.copying.errors import BackupError
 
 pytestmark = pytest.mark.long
 

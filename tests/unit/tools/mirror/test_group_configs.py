@@ -7,8 +7,8 @@ from client.config import client_config
 from client.network.client import Cluster
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.image import MetadataImage
-from tools.backup.calls import BackupAdmin
-from tools.backup.patterns import Patterns
+from tools.copying.calls import BackupAdmin
+from tools.copying.patterns import Patterns
 from tools.mirror.group_configs import GroupConfigCopy
 
 

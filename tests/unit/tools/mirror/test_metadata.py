@@ -6,7 +6,7 @@ from cluster.config.keys import TOPIC_KEYS
 from cluster.ids import format_uuid
 from cluster.metadata.mirroring import MIRROR_SOURCE, MIRROR_SWITCH, MirrorSource
 from tests.unit.broker.api.rig import cluster_image, partition_image, topic_id
-from tools.backup.patterns import Patterns
+from tools.copying.patterns import Patterns
 from tools.mirror.configs import SourceConfig
 from tools.mirror.options import MirrorOptions
 from tools.mirror.topics import plan_topics

@@ -36,12 +36,14 @@ from cluster.wire.messages.offsets import OffsetFetchRequest, OffsetFetchRequest
 from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from cluster.wire.messages.share_groups import DescribeShareGroupOffsetsRequest, ShareOffsetsQuery
 from cluster.wire.schema import Request
-from tools.backup.folder import CHUNK_BYTES
-from tools.backup.manifest import BackupError, GroupOffsets
 from tools.configured_groups import configured_groups
+from tools.copying.contents import GroupOffsets
+from tools.copying.errors import NoBackupApis
 
 WrittenT = TypeVar("WrittenT", RestoreBatchesResponse, RestoreRemoteLogResponse)
 
+#: Batches are fetched, read and restored in chunks of about this size. A larger batch is a chunk of its own.
+CHUNK_BYTES: Final = 2 * 2**20
 GROUPS_PER_PAGE: Final = 500
 _LAST_FETCH_VERSION_WITH_NAMES: Final = 9
 #: The source of a config that is set on its group, in DescribeConfigs.
@@ -56,10 +58,6 @@ _WRITE_RETRIABLE: Final = TRANSIENT_OR_UNKNOWN_TOPIC | {
 
 #: Reads some groups from their coordinator.
 _ReadGroups = Callable[[int, list[str], Deadline], Awaitable[dict[str, GroupOffsets]]]
-
-
-class NoBackupApis(BackupError):
-    """A broker lacks Blumfeld's APIs for backups."""
 
 
 class ServingLeader(NamedTuple):

@@ -7,8 +7,8 @@ from cluster.ids import TopicPartition, Uuid
 from cluster.records.batch import BatchHeader
 from cluster.records.record import ControlType, Record, decode_records, parse_end_txn_marker
 from cluster.seams import Buffer
-from tools.backup.calls import BackupAdmin
-from tools.backup.fetched_batches import checked_batches, whole_batches
+from tools.copying.calls import BackupAdmin
+from tools.copying.fetched_batches import checked_batches, whole_batches
 
 
 class CommittedRecords:

@@ -17,10 +17,10 @@ from cluster.metadata.remote_log import EpochStart
 from cluster.metadata.topic_names import REPLAY_LEDGER
 from cluster.records.batch import parse_header
 from cluster.records.record import NewRecord, build_batch
-from tools.backup.calls import BackupAdmin
-from tools.backup.fetched_batches import whole_batches
-from tools.backup.records import RecordReader
-from tools.backup.replay_entries import (
+from tools.copying.calls import BackupAdmin
+from tools.copying.fetched_batches import whole_batches
+from tools.copying.records import RecordReader
+from tools.replay_ledger.entries import (
     FORMER_IDS,
     LOST_UNTIL,
     UNTRANSLATED,

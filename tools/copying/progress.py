@@ -1,4 +1,4 @@
-"""Works through the partitions of a backup a few at a time, and counts how far that is."""
+"""Works through the partitions of a copy a few at a time, and counts how far that is."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable

@@ -16,8 +16,8 @@ from cluster.metadata import records
 from cluster.metadata.image import ConfigKey, MetadataImage, PartitionImage, TopicImage
 from cluster.metadata.remote_log import ENABLE, is_compacted, is_set
 from cluster.security.quotas import QuotaEntity, QuotaPart
-from tools.backup.inherited_configs import configs_to_set
-from tools.backup.manifest import BackupError
+from tools.copying.errors import BackupError
+from tools.copying.inherited_configs import configs_to_set
 
 T = TypeVar("T")
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tools.backup.inherited_configs import configs_to_set
+from tools.copying.inherited_configs import configs_to_set
 
 
 @pytest.mark.parametrize(

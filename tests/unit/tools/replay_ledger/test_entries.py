@@ -7,8 +7,8 @@ import pytest
 
 from cluster.metadata.remote_log import EpochStart
 from tests.unit.tools.backup.rig import KEY, Rig, batch_at
-from tools.backup.replay_copy import read_epochs
-from tools.backup.replay_entries import BLOCK_OFFSETS, NO_EPOCH, BlockKey, noted_offsets, parse_block_key, translate
+from tools.replay_ledger.copy import read_epochs
+from tools.replay_ledger.entries import BLOCK_OFFSETS, NO_EPOCH, BlockKey, noted_offsets, parse_block_key, translate
 
 OFFSETS = range(BLOCK_OFFSETS - 20, BLOCK_OFFSETS + 20)
 

@@ -7,9 +7,10 @@ from client.errors import failure
 from cluster.errors import ErrorCode
 from cluster.ids import TopicPartition
 from cluster.records.batch import LOG_OVERHEAD, MAGIC, BatchHeader, checksum_matches, iterate_batches
+from cluster.records.record import trim_batch
 from cluster.seams import Buffer
 from cluster.wire.messages.fetch import PartitionData
-from tools.backup.manifest import BackupError
+from tools.copying.errors import BackupError
 
 #: The position of the format's number in a batch of any format.
 _MAGIC_AT: Final = 16
@@ -53,3 +54,13 @@ def checked_batches(
             raise failure(ErrorCode.CORRUPT_MESSAGE, f"{key.topic}/{key.partition}", detail)
         yield header, header.base_offset > offset or header.record_count <= header.last_offset_delta
         offset = header.next_offset
+
+
+def from_offset(data: bytes, position: int, header: BatchHeader, start_offset: int) -> Buffer:
+    """Return the batches from `position` on, without the records below `start_offset`.
+
+    Every replica's first segment then begins at the log start offset, which no crash can move back.
+    """
+    if header.base_offset >= start_offset:
+        return memoryview(data)[position:]
+    return trim_batch(data, header, position, start_offset) + data[position + header.size :]

@@ -10,11 +10,11 @@ from typing import Final
 
 from client.admin.admin import ConfigResource, ResourceType
 from client.offsets import EARLIEST, LATEST, OffsetAndMetadata
+from client.wording import some_of
 from cluster.config.offset_reset import reset_duration_ms
 from cluster.errors import KafkaError
-from tools.backup.calls import BackupAdmin
-from tools.backup.manifest import GroupOffsets
-from tools.backup.restore import some_of
+from tools.copying.calls import BackupAdmin
+from tools.copying.contents import GroupOffsets
 
 _RESET: Final = "share.auto.offset.reset"
 

@@ -1,0 +1,1 @@
+"""The format of the replay ledger, and its copy into another cluster."""
