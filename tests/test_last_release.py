@@ -32,8 +32,23 @@ FILES = """
 """
 #: The manual of a release cannot list the metrics that were added later.
 METRICS_TEST = "tests/e2e/nodes/test_monitoring.py::test_every_metric_is_in_the_manual"
+APPLY_TESTS = "tests/e2e/commands/test_apply.py"
 #: The upgrade steps that the release's files need: the words, the file, its text, and the replacement.
 STEPS = []
+#: The release's tests also use private names. For those that have changed: the file, its text, and the replacement.
+INTERNALS = [
+    ("tests/e2e/copies/mirror_sides.py", "tools.backup.", "tools.copying."),
+    ("tests/e2e/copies/mirroring.py", "tools.backup.", "tools.copying."),
+    ("tests/e2e/copies/test_mirror.py", "tools.backup.", "tools.copying."),
+    ("tests/e2e/manual/test_tiered_page.py", "tools.backup.manifest", "tools.copying.errors"),
+    ("tests/e2e/manual/test_tiered_page.py", "tools.backup.progress", "tools.copying.progress"),
+    (APPLY_TESTS, "admin.calls import AdminCalls", "network.client import Cluster"),
+    (APPLY_TESTS, "import Applier", "import Admin as AsyncAdmin, Applier"),
+    (APPLY_TESTS, "AdminCalls._send", "Cluster.request"),
+    (APPLY_TESTS, 'AdminCalls, "_send"', 'Cluster, "request"'),
+    (APPLY_TESTS, "with Applier(", "with AsyncAdmin("),
+    (APPLY_TESTS, "admin.make_plan", "Applier(admin).make_plan"),
+]
 #: The release's tests of a behaviour that has changed. Each must fail.
 CHANGED = {
     "the routes that the console's pages call": [
@@ -89,7 +104,7 @@ def checkout(tmp_path_factory):
     # The test of a known issue of that release may pass now.
     marks = directory / "tests/known_faults.py"
     marks.write_text(marks.read_text().replace("strict=True", "strict=False"))
-    for _, file, old, new in STEPS:
+    for *_, file, old, new in (*STEPS, *INTERNALS):
         text = (directory / file).read_text()
         assert old in text
         (directory / file).write_text(text.replace(old, new))

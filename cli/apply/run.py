@@ -14,6 +14,7 @@ from cli.output import as_json, count
 from cli.schema.options import check_cluster_of
 from cli.schema.run import registry_errors
 from cli.terminal import echo, shell_word
+from client.admin.admin import Admin
 from client.schemas.registry import SchemaRegistryError
 from cluster.config.values import ConfigError
 from cluster.diagnostics.printable import one_line
@@ -24,7 +25,6 @@ from tools.declared.file import read_declaration
 from tools.declared.model import SECTIONS, Declaration
 from tools.declared.passwords import passwords_for
 from tools.declared.plan import Plan
-from tools.declared.state import StateReader
 from tools.registry_target import RegistryTarget
 
 T = TypeVar("T")
@@ -83,26 +83,26 @@ class _Attempt:
 
     async def run(self, confirmed: Collection[str]) -> Plan:
         target = self._registry.target
-        async with Applier(target.config()) as admin:
-            admin.creation_timeout_ms = target.creation_timeout_ms
+        async with Admin(target.config()) as admin:
             await admin.open(target.timeout_ms)
-            plan = await admin.make_plan(self._declared, self._registry.open)
+            applier = Applier(admin, target.creation_timeout_ms)
+            plan = await applier.make_plan(self._declared, self._registry.open)
             if self._style == "text" and plan != self._shown:
                 _show(plan)
                 self._shown = plan
             _warn_of_unused(confirmed, plan)
             try:
                 if not (self._is_check or plan.refusals or any(plan.unconfirmed(confirmed))):
-                    await self._carry_out(admin, plan)
+                    await self._carry_out(applier, plan)
             finally:
                 if self._style == "json":
                     click.echo(as_json(plan.as_json() | {"applied": self.is_applied}))
         return plan
 
-    async def _carry_out(self, admin: Applier, plan: Plan) -> None:
+    async def _carry_out(self, applier: Applier, plan: Plan) -> None:
         passwords = passwords_for(plan, self._declared)
         try:
-            await admin.carry_out(plan, passwords, self._show_progress)
+            await applier.carry_out(plan, passwords, self._show_progress)
         except (KafkaError, SchemaRegistryError, TimeoutError):
             echo("the plan may be carried out in part -> fix the error below, and run the command again", err=True)
             raise
@@ -146,7 +146,7 @@ def export(path: Path, registry: RegistryTarget, *, skipped: Collection[str], st
     has_registry = "subjects" not in skipped and registry.address() is not None
 
     async def write() -> Export:
-        async with StateReader(registry.target.config()) as admin:
+        async with Admin(registry.target.config()) as admin:
             await admin.open(registry.target.timeout_ms)
             sections = set(SECTIONS).difference(skipped)
             found = await read_export(admin, registry.open() if has_registry else None, sections, path)

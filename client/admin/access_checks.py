@@ -63,7 +63,7 @@ class AccessChecksAdmin(AdminCalls):
             permission_type=Permission.ANY,
             access_question=question,
         )
-        response = await self._call(node_id, request, deadline)
+        response = await self._cluster.request(node_id, request, deadline)
         if response.error_code != ErrorCode.NONE:
             raise failure(response.error_code, _SUBJECT, response.error_message)
         if response.access_answer is None:

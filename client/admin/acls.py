@@ -66,7 +66,7 @@ class AclAdmin(AdminCalls):
         )
 
         async def attempt() -> list[Acl]:
-            response = await self._call(None, request, deadline)
+            response = await self._cluster.request(None, request, deadline)
             if response.error_code != ErrorCode.NONE:
                 raise failure(response.error_code, "access control lists", response.error_message)
             return sorted(

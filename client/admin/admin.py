@@ -185,7 +185,7 @@ class Admin(
         deadline = self._cluster.deadline(timeout_ms)
         request = CreateTopicsRequest(
             topics=[_to_creatable_topic(topic) for topic in topics],
-            timeout_ms=self._broker_timeout_ms(deadline),
+            timeout_ms=self._cluster.broker_timeout_ms(deadline),
             validate_only=validate_only,
         )
         # A validation changes nothing, so it can also be repeated after a timeout.
@@ -223,7 +223,7 @@ class Admin(
         request = DeleteTopicsRequest(
             topics=[DeleteTopicState(name=name) for name in names],
             topic_names=list(names),
-            timeout_ms=self._broker_timeout_ms(deadline),
+            timeout_ms=self._cluster.broker_timeout_ms(deadline),
         )
 
         async def attempt() -> dict[str, KafkaError | None]:
@@ -275,7 +275,7 @@ class Admin(
         deadline = self._cluster.deadline(timeout_ms)
         request = CreatePartitionsRequest(
             topics=[CreatePartitionsTopic(name=topic, count=total, assignments=None)],
-            timeout_ms=self._broker_timeout_ms(deadline),
+            timeout_ms=self._cluster.broker_timeout_ms(deadline),
             validate_only=validate_only,
         )
 
@@ -327,7 +327,7 @@ class Admin(
                 ConfigResource(ResourceType(item.resource_type), item.resource_name): (
                     error_or_none(item.error_code, item.resource_name, item.error_message) or _entries(item.configs)
                 )
-                for item in (await self._call(node_id, request, deadline)).results
+                for item in (await self._cluster.request(node_id, request, deadline)).results
             }
 
         results = await self._cluster.retrying(partial(describe_on_broker, None), deadline) if None in by_node else {}
@@ -369,7 +369,7 @@ class Admin(
             if node_id is None:
                 response = await self._call_controller(request, deadline)
             else:
-                response = await self._call(node_id, request, deadline)
+                response = await self._cluster.request(node_id, request, deadline)
             for item in response.responses:
                 if item.error_code != ErrorCode.NONE:
                     raise failure(item.error_code, item.resource_name, item.error_message)
@@ -397,9 +397,9 @@ class Admin(
                     DeleteRecordsTopic(name=topic, partitions=[deletion(topic, number) for number in numbers])
                     for topic, numbers in epochs.items()
                 ],
-                timeout_ms=self._broker_timeout_ms(deadline),
+                timeout_ms=self._cluster.broker_timeout_ms(deadline),
             )
-            response = await self._send(connection, request, deadline)
+            response = await self._cluster.request(connection, request, deadline)
             return {
                 TopicPartition(topic.name, item.partition_index): _deletion_result(topic.name, item)
                 for topic in response.topics

@@ -1,7 +1,6 @@
 """Helpers shared by all admin calls: request routing, timeouts, retries and error conversion."""
 
 import asyncio
-import re
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from types import TracebackType
 from typing import Final, Self, TypeVar
@@ -11,21 +10,16 @@ from client.errors import error_code, failure
 from client.group.coordinator import COORDINATOR_RETRIABLE, CoordinatorAddress
 from client.group.membership import COORDINATOR_LOST
 from client.network.client import Cluster
-from client.network.connection import Connection
 from client.network.retry import Deadline
-from client.network.sent_changes import on_change_sent
 from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.schema import Request, Response
 
+K = TypeVar("K")
 T = TypeVar("T")
 ResponseT = TypeVar("ResponseT", bound=Response)
 
-#: The timeout sent to the broker is this much shorter than the client's, so the broker's timeout error arrives first.
-_RESPONSE_MARGIN_MS: Final = 500
 #: Maximum number of concurrent requests when a call covers several groups or transactions.
 _CONCURRENCY_MAX: Final = 16
-#: The names of the admin APIs that only read. Any other may change something.
-_READING_API: Final = re.compile("Describe|^List|^ApiVersions|^Export|^Metadata|Fetch")
 
 
 class AdminCalls:
@@ -52,35 +46,16 @@ class AdminCalls:
         """Connect to the cluster without retries. Other calls keep retrying until their deadline."""
         await self._cluster.open(timeout_ms)
 
-    def _request_timeout_ms(self, deadline: Deadline) -> int:
-        return deadline.cap(self._cluster.config.request_timeout_ms)
-
-    def _broker_timeout_ms(self, deadline: Deadline) -> int:
-        return max(1, self._request_timeout_ms(deadline) - _RESPONSE_MARGIN_MS)
-
-    async def _send(self, connection: Connection, request: Request[ResponseT], deadline: Deadline) -> ResponseT:
-        if not _READING_API.search(request.api.name) and not getattr(request, "validate_only", False):
-            on_change_sent()
-        return await connection.call(request, timeout_ms=self._request_timeout_ms(deadline))
-
     async def _call_controller(self, request: Request[ResponseT], deadline: Deadline) -> ResponseT:
-        connection = await self._cluster.controller_connection(deadline)
-        return await self._send(connection, request, deadline)
+        return await self._cluster.request(await self._cluster.controller_connection(deadline), request, deadline)
 
     async def _call(self, node_id: int | None, request: Request[ResponseT], deadline: Deadline) -> ResponseT:
-        """Send a request to the given broker, or to any broker if `node_id` is None."""
-        if node_id is None:
-            connection = await self._cluster.any_connection()
-        else:
-            await self._cluster.refresh_if_stale(deadline)
-            connection = await self._cluster.connection(node_id)
-        return await self._send(connection, request, deadline)
+        return await self._cluster.request(node_id, request, deadline)
 
     async def _call_coordinator(
         self, coordinator: CoordinatorAddress, request: Request[ResponseT], deadline: Deadline
     ) -> ResponseT:
-        connection = await coordinator.connection(deadline)
-        return await self._send(connection, request, deadline)
+        return await self._cluster.request(await coordinator.connection(deadline), request, deadline)
 
     def _check(self, number: int, subject: str, coordinator: CoordinatorAddress, detail: str | None = None) -> None:
         """Raise the error code of a coordinator's response, and forget the coordinator if it has moved."""
@@ -138,19 +113,25 @@ class AdminCalls:
     async def _live_broker_ids(self, deadline: Deadline) -> list[int]:
         return [broker.node_id for broker in (await self._cluster.describe(deadline)).brokers]
 
-    async def _for_each(self, names: Collection[str], call: Callable[[str], Awaitable[T]]) -> dict[str, T | KafkaError]:
-        """Call `call` for each name with limited concurrency and return its result or error."""
-        limit = asyncio.Semaphore(_CONCURRENCY_MAX)
 
-        async def result_or_error(name: str) -> T | KafkaError:
-            async with limit:
-                try:
-                    return await call(name)
-                except KafkaError as error:
-                    return error
+def cluster_of(admin: AdminCalls) -> Cluster:
+    """Return the connections of `admin`, for a request that it has no method for."""
+    return admin._cluster
 
-        unique_names = list(dict.fromkeys(names))
-        return dict(zip(unique_names, await asyncio.gather(*map(result_or_error, unique_names)), strict=True))
+
+async def for_each(items: Collection[K], call: Callable[[K], Awaitable[T]]) -> dict[K, T | KafkaError]:
+    """Call `call` for each item with limited concurrency and return its result or error."""
+    limit = asyncio.Semaphore(_CONCURRENCY_MAX)
+
+    async def result_or_error(item: K) -> T | KafkaError:
+        async with limit:
+            try:
+                return await call(item)
+            except KafkaError as error:
+                return error
+
+    unique_items = list(dict.fromkeys(items))
+    return dict(zip(unique_items, await asyncio.gather(*map(result_or_error, unique_items)), strict=True))
 
 
 def error_or_none(number: int, subject: str, detail: str | None = None) -> KafkaError | None:

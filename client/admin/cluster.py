@@ -172,7 +172,7 @@ class ClusterAdmin(AdminCalls):
 
         async def describe_on_broker(node_id: int) -> list[LogDir]:
             sent_ms = time.time_ns() // 1_000_000
-            response = await self._call(node_id, request, deadline)
+            response = await self._cluster.request(node_id, request, deadline)
             return _log_dirs(response, node_id, sent_ms, time.time_ns() // 1_000_000)
 
         return await self._for_each_broker(node_ids, describe_on_broker, deadline)
@@ -205,7 +205,7 @@ class ClusterAdmin(AdminCalls):
             await self._cluster.refresh(deadline)
         return {
             TopicPartition(topic.name, item.partition_index): item.offset
-            for topic in (await self._call(node_id, request, deadline)).topics
+            for topic in (await self._cluster.request(node_id, request, deadline)).topics
             for item in topic.partitions
             if item.error_code == ErrorCode.NONE
         }
@@ -221,9 +221,9 @@ class ClusterAdmin(AdminCalls):
         )
         request = DeleteRecordsRequest(
             topics=[DeleteRecordsTopic(name=damage.partition.topic, partitions=[item])],
-            timeout_ms=self._broker_timeout_ms(deadline),
+            timeout_ms=self._cluster.broker_timeout_ms(deadline),
         )
-        response = await self._call(node_id, request, deadline)
+        response = await self._cluster.request(node_id, request, deadline)
         for result in (result for topic in response.topics for result in topic.partitions):
             if result.error_code != ErrorCode.NONE:
                 raise failure(result.error_code, f"{damage} on broker {node_id}")
@@ -245,7 +245,7 @@ class ClusterAdmin(AdminCalls):
             topic_partitions=None
             if partitions is None
             else [TopicPartitions(topic=topic, partitions=numbers) for topic, numbers in by_topic(partitions)],
-            timeout_ms=self._broker_timeout_ms(deadline),
+            timeout_ms=self._cluster.broker_timeout_ms(deadline),
         )
 
         async def attempt() -> dict[TopicPartition, KafkaError | None]:
@@ -270,7 +270,7 @@ class ClusterAdmin(AdminCalls):
         """
         deadline = self._cluster.deadline(timeout_ms)
         request = AlterPartitionReassignmentsRequest(
-            timeout_ms=self._broker_timeout_ms(deadline),
+            timeout_ms=self._cluster.broker_timeout_ms(deadline),
             topics=[
                 ReassignableTopic(
                     name=topic,
@@ -303,7 +303,7 @@ class ClusterAdmin(AdminCalls):
         """Return the reassignments in progress for `partitions` (default: all)."""
         deadline = self._cluster.deadline(timeout_ms)
         request = ListPartitionReassignmentsRequest(
-            timeout_ms=self._broker_timeout_ms(deadline),
+            timeout_ms=self._cluster.broker_timeout_ms(deadline),
             topics=None
             if partitions is None
             else [

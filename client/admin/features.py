@@ -35,7 +35,7 @@ class FeatureAdmin(AdminCalls):
 
         async def attempt() -> list[FeatureDescription]:
             request = ApiVersionsRequest(client_software_name=OWN_SOFTWARE_NAME, client_software_version=VERSION)
-            response = await self._call(None, request, deadline)
+            response = await self._cluster.request(None, request, deadline)
             levels = {feature.name: feature.max_version_level for feature in response.finalized_features}
             return [
                 FeatureDescription(
@@ -66,7 +66,7 @@ class FeatureAdmin(AdminCalls):
 
         async def attempt() -> None:
             request = UpdateFeaturesRequest(
-                timeout_ms=self._broker_timeout_ms(deadline),
+                timeout_ms=self._cluster.broker_timeout_ms(deadline),
                 feature_updates=[
                     FeatureUpdateKey(feature=name, max_version_level=level, upgrade_type=kind)
                     for name, level in levels.items()

@@ -84,7 +84,7 @@ class HistoryAdmin(AdminCalls):
         )
 
         async def attempt() -> list[Decision]:
-            history = (await self._call(None, request, deadline)).history
+            history = (await self._cluster.request(None, request, deadline)).history
             if history is None:
                 raise failure(ErrorCode.UNSUPPORTED_VERSION, _SUBJECT, "the broker has no history: it is not Blumfeld")
             if history.error_code != ErrorCode.NONE:

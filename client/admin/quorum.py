@@ -94,7 +94,7 @@ class QuorumAdmin(AdminCalls):
         )
 
         async def attempt() -> QuorumDescription:
-            return _description(await self._call(None, request, deadline))
+            return _description(await self._cluster.request(None, request, deadline))
 
         return await self._cluster.retrying(attempt, deadline)
 
@@ -157,7 +157,7 @@ class QuorumAdmin(AdminCalls):
         await self._change_voters(
             lambda: AddRaftVoterRequest(
                 cluster_id=None,
-                timeout_ms=self._broker_timeout_ms(deadline),
+                timeout_ms=self._cluster.broker_timeout_ms(deadline),
                 voter_id=node_id,
                 voter_directory_id=_directory_id(node_id, observers),
                 listeners=listeners,
@@ -188,7 +188,7 @@ class QuorumAdmin(AdminCalls):
         async def attempt() -> None:
             nonlocal attempts
             attempts += 1
-            response = await self._call(None, request(), deadline)
+            response = await self._cluster.request(None, request(), deadline)
             if response.error_code in _REFUSALS and response.error_message:
                 raise ClientError(ErrorCode(response.error_code), response.error_message, subject=QUORUM_SUBJECT)
             if response.error_code != ErrorCode.NONE and not (attempts > 1 and response.error_code == already_done):

@@ -59,7 +59,7 @@ class QuotaAdmin(AdminCalls):
         request = DescribeClientQuotasRequest(components=components, strict=strict)
 
         async def attempt() -> list[ClientQuota]:
-            response = await self._call(None, request, deadline)
+            response = await self._cluster.request(None, request, deadline)
             if response.error_code != ErrorCode.NONE:
                 raise failure(response.error_code, "quotas", response.error_message)
             quotas = [

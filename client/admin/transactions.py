@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from typing import Final
 
-from client.admin.calls import AdminCalls
+from client.admin.calls import AdminCalls, for_each
 from client.errors import ClientError, failure
 from client.group.coordinator import COORDINATOR_RETRIABLE, TRANSACTION_KEY, CoordinatorAddress
 from client.group.protocol import by_topic
@@ -134,7 +134,7 @@ class TransactionAdmin(AdminCalls):
             connection = await self._cluster.connection(node_id)
             if connection.version_for(LIST_TRANSACTIONS) < version_min:
                 raise failure(ErrorCode.UNSUPPORTED_VERSION, subject, "the broker does not support this filter")
-            response = await connection.call(request, timeout_ms=self._request_timeout_ms(deadline))
+            response = await connection.call(request, timeout_ms=self._cluster.request_timeout_ms(deadline))
             if response.error_code != ErrorCode.NONE:
                 raise failure(response.error_code, subject)
             if response.unknown_state_filters:
@@ -159,7 +159,7 @@ class TransactionAdmin(AdminCalls):
     ) -> dict[str, TransactionDescription | KafkaError]:
         """Describe each id's latest transaction. The result for an unknown id is TRANSACTIONAL_ID_NOT_FOUND."""
         deadline = self._cluster.deadline(timeout_ms)
-        return await self._for_each(transactional_ids, lambda name: self._describe_transaction(name, deadline))
+        return await for_each(transactional_ids, lambda name: self._describe_transaction(name, deadline))
 
     async def fence_producers(
         self, transactional_ids: Collection[str], *, timeout_ms: int | None = None
@@ -185,7 +185,7 @@ class TransactionAdmin(AdminCalls):
                 attempt, deadline, COORDINATOR_RETRIABLE | {ErrorCode.CONCURRENT_TRANSACTIONS}
             )
 
-        return await self._for_each(transactional_ids, fence)
+        return await for_each(transactional_ids, fence)
 
     async def describe_producers(
         self, partitions: Collection[TopicPartition], *, broker: int | None = None, timeout_ms: int | None = None
@@ -278,7 +278,7 @@ class TransactionAdmin(AdminCalls):
 
         async def attempt() -> None:
             connection, _ = await self._cluster.leader_connection(partition, deadline)
-            response = await self._send(connection, WriteTxnMarkersRequest(markers=[marker]), deadline)
+            response = await self._cluster.request(connection, WriteTxnMarkersRequest(markers=[marker]), deadline)
             codes = [item.error_code for each in response.markers for topic in each.topics for item in topic.partitions]
             for code in codes or [ErrorCode.UNKNOWN_SERVER_ERROR]:
                 if code != ErrorCode.NONE:
@@ -351,7 +351,7 @@ class TransactionAdmin(AdminCalls):
                     topics=[DescribeProducersTopic(name=name, partition_indexes=each) for name, each in by_topic(chunk)]
                 )
                 try:
-                    response = await self._call(node_id, request, deadline)
+                    response = await self._cluster.request(node_id, request, deadline)
                 except KafkaError as error:
                     results |= dict.fromkeys(chunk, error)
                     continue

@@ -55,7 +55,7 @@ class UserAdmin(AdminCalls):
         request = DescribeUserScramCredentialsRequest(users=names)
 
         async def attempt() -> dict[str, tuple[ScramCredentialInfo, ...] | KafkaError]:
-            response = await self._call(None, request, deadline)
+            response = await self._cluster.request(None, request, deadline)
             if response.error_code != ErrorCode.NONE:
                 raise failure(response.error_code, "users", response.error_message)
             return {

@@ -22,8 +22,6 @@ from tools.local_cluster import cluster_id_in
 from tools.monitor.monitor import Monitor
 from tools.registry_target import RegistryTarget
 from tools.reports.errors import describe_error
-from tools.reports.removals import RemovalAdmin
-from tools.reports.setting_meanings import MeaningsAdmin
 from tools.search.decoding import RecordDecoding
 from tools.security.logins import user_name_of
 from tools.test_support.topics import TopicAdmin
@@ -96,14 +94,6 @@ class Session:
     @property
     def topic_admin(self) -> TopicAdmin:
         return TopicAdmin(cluster=self._cluster)
-
-    @property
-    def meanings_admin(self) -> MeaningsAdmin:
-        return MeaningsAdmin(cluster=self._cluster)
-
-    @property
-    def removal_admin(self) -> RemovalAdmin:
-        return RemovalAdmin(cluster=self._cluster)
 
     @property
     def user_name(self) -> str | None:

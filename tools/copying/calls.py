@@ -81,7 +81,7 @@ class BackupAdmin(Admin):
 
     async def _export(self, node_id: int | None, deadline: Deadline) -> tuple[str, MetadataImage]:
         try:
-            response = await self._call(node_id, ExportMetadataRequest(), deadline)
+            response = await self._cluster.request(node_id, ExportMetadataRequest(), deadline)
         except KafkaError as error:
             if error.code is ErrorCode.UNSUPPORTED_VERSION:
                 broker = "a broker" if node_id is None else f"broker {node_id}"
@@ -107,7 +107,9 @@ class BackupAdmin(Admin):
         deadline, offsets = self._cluster.deadline(timeout_ms), dict[int, int]()
 
         async def hold(node_id: int) -> None:
-            response = await self._call(node_id, HoldCommitsRequest(hold_id=hold_id, duration_ms=duration_ms), deadline)
+            response = await self._cluster.request(
+                node_id, HoldCommitsRequest(hold_id=hold_id, duration_ms=duration_ms), deadline
+            )
             if response.error_code:
                 raise failure(response.error_code, f"broker {node_id}", response.error_message)
             offsets[node_id] = response.metadata_offset
@@ -151,7 +153,7 @@ class BackupAdmin(Admin):
 
         async def attempt() -> list[DamagedOffsets]:
             brokers = (await self.describe_cluster()).brokers
-            responses = [await self._call(broker.node_id, request, deadline) for broker in brokers]
+            responses = [await self._cluster.request(broker.node_id, request, deadline) for broker in brokers]
             return [
                 DamagedOffsets(
                     partition=TopicPartition(each.topic, each.partition_index),
@@ -173,11 +175,13 @@ class BackupAdmin(Admin):
         async def attempt() -> dict[str, dict[str, str] | None]:
             resources = [
                 DescribeConfigsResource(resource_type=ResourceType.GROUP, resource_name=name, configuration_keys=None)
-                for name in await configured_groups(self, deadline)
+                for name in await configured_groups(self._cluster, deadline)
                 if is_selected(name)
             ]
             configs: dict[str, dict[str, str] | None] = {}
-            for result in (await self._call(None, DescribeConfigsRequest(resources=resources), deadline)).results:
+            for result in (
+                await self._cluster.request(None, DescribeConfigsRequest(resources=resources), deadline)
+            ).results:
                 if result.error_code not in (ErrorCode.NONE, ErrorCode.GROUP_AUTHORIZATION_FAILED):
                     raise failure(result.error_code, result.resource_name)
                 own = {it.name: it.value or "" for it in result.configs if it.config_source == _GROUP_CONFIG_SOURCE}
@@ -235,7 +239,7 @@ class BackupAdmin(Admin):
         request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=name, topics=None) for name in names])
         connection = await self._cluster.connection(node_id)
         response = await connection.call(
-            request, timeout_ms=self._request_timeout_ms(deadline), version_max=_LAST_FETCH_VERSION_WITH_NAMES
+            request, timeout_ms=self._cluster.request_timeout_ms(deadline), version_max=_LAST_FETCH_VERSION_WITH_NAMES
         )
         groups = {}
         for group in response.groups:
@@ -255,7 +259,7 @@ class BackupAdmin(Admin):
     ) -> dict[str, GroupOffsets]:
         request = DescribeShareGroupOffsetsRequest(groups=[ShareOffsetsQuery(group_id=name) for name in names])
         groups = {}
-        for group in (await self._call(node_id, request, deadline)).groups:
+        for group in (await self._cluster.request(node_id, request, deadline)).groups:
             _check_group(group.error_code, group.group_id)
             offsets, unstarted = {}, set()
             for topic in group.topics:
@@ -306,7 +310,7 @@ class BackupAdmin(Admin):
             )
             topics = [FetchTopic(topic=key.topic, topic_id=topic_id, partitions=[wanted])]
             request = FetchRequest(isolation_level=isolation_level, topics=topics)
-            response = await connection.call(request, timeout_ms=self._request_timeout_ms(deadline))
+            response = await connection.call(request, timeout_ms=self._cluster.request_timeout_ms(deadline))
             data = next((each for topic in response.responses for each in topic.partitions), None)
             if data is None and response.throttle_time_ms:
                 # Kafka responds without partitions while the client is over its quota.
@@ -345,7 +349,7 @@ class BackupAdmin(Admin):
             FetchTopic(topic=name, topic_id=topic_id, partitions=items) for (name, topic_id), items in by_topic.items()
         ]
         request = FetchRequest(max_bytes=max_bytes, topics=topics)
-        response = await connection.call(request, timeout_ms=self._request_timeout_ms(deadline))
+        response = await connection.call(request, timeout_ms=self._cluster.request_timeout_ms(deadline))
         if response.error_code:
             raise failure(response.error_code, "fetch")
         names = {topic.topic_id: topic.topic for topic in topics}
@@ -361,12 +365,12 @@ class BackupAdmin(Admin):
         partition = PartitionProduceData(index=key.partition, records=batch)
         topic = TopicProduceData(name=key.topic, topic_id=topic_id, partition_data=[partition])
         request = ProduceRequest(
-            transactional_id=None, acks=-1, timeout_ms=self._broker_timeout_ms(deadline), topic_data=[topic]
+            transactional_id=None, acks=-1, timeout_ms=self._cluster.broker_timeout_ms(deadline), topic_data=[topic]
         )
 
         async def attempt() -> None:
             connection, _ = await self._cluster.leader_connection(key, deadline)
-            response = await connection.call(request, timeout_ms=self._request_timeout_ms(deadline))
+            response = await connection.call(request, timeout_ms=self._cluster.request_timeout_ms(deadline))
             result = response.responses[0].partition_responses[0]
             if result.error_code:
                 raise failure(result.error_code, f"{key.topic}/{key.partition}", result.error_message)
@@ -376,7 +380,7 @@ class BackupAdmin(Admin):
     async def restore_metadata(self, *, next_producer_id: int = -1, credentials: Sequence[UserCredential] = ()) -> None:
         deadline = self._cluster.deadline()
         request = RestoreMetadataRequest(
-            timeout_ms=self._broker_timeout_ms(deadline),
+            timeout_ms=self._cluster.broker_timeout_ms(deadline),
             next_producer_id=next_producer_id,
             credentials=codec(AlterScramCredentials).encode(AlterScramCredentials(credentials=tuple(credentials))),
         )
@@ -401,7 +405,7 @@ class BackupAdmin(Admin):
         """Append batches at their offsets, and wait until the in-sync replicas have them."""
         deadline = self._cluster.deadline()
         request = RestoreBatchesRequest(
-            timeout_ms=self._broker_timeout_ms(deadline),
+            timeout_ms=self._cluster.broker_timeout_ms(deadline),
             topic_id=topic_id,
             partition=key.partition,
             log_start_offset=log_start_offset,
@@ -414,7 +418,7 @@ class BackupAdmin(Admin):
     async def check_remote_log(self, node_id: int, manifest: str) -> None:
         """Check that a broker finds `manifest` in its object store."""
         request = RestoreRemoteLogRequest(manifest=manifest, validate_only=True)
-        response = await self._call(node_id, request, self._cluster.deadline())
+        response = await self._cluster.request(node_id, request, self._cluster.deadline())
         if response.error_code:
             raise KafkaError(ErrorCode(response.error_code), f"broker {node_id}: {response.error_message}")
 
@@ -422,7 +426,7 @@ class BackupAdmin(Admin):
         """Make an empty partition continue the one that `manifest` describes, from the segment at `end_offset` on."""
         deadline = self._cluster.deadline()
         request = RestoreRemoteLogRequest(
-            timeout_ms=self._broker_timeout_ms(deadline),
+            timeout_ms=self._cluster.broker_timeout_ms(deadline),
             topic_id=topic_id,
             partition=key.partition,
             manifest=manifest,
@@ -433,7 +437,7 @@ class BackupAdmin(Admin):
     async def _write_at_leader(self, key: TopicPartition, request: Request[WrittenT], deadline: Deadline) -> None:
         async def attempt() -> None:
             connection, _ = await self._cluster.leader_connection(key, deadline)
-            response = await connection.call(request, timeout_ms=self._request_timeout_ms(deadline))
+            response = await connection.call(request, timeout_ms=self._cluster.request_timeout_ms(deadline))
             if response.error_code:
                 raise failure(response.error_code, f"{key.topic}/{key.partition}", response.error_message)
 

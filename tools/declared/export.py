@@ -14,7 +14,7 @@ from urllib.parse import quote
 
 import yaml
 
-from client.admin.admin import ResourceType
+from client.admin.admin import Admin, ResourceType
 from client.schemas.format import InvalidSchema, compared_versions
 from client.schemas.registry import SchemaRegistry, SchemaRegistryError, SchemaVersion, context_of
 from cluster.config.inherited_keys import ALWAYS_SET, DURABILITY, KEPT_EQUAL
@@ -25,7 +25,7 @@ from cluster.security.acls import Acl
 from cluster.security.scram import ScramMechanism
 from tools.declared.file import check_subject_name, read_service
 from tools.declared.grant_lines import service_fields
-from tools.declared.state import Configs, Security, StateReader
+from tools.declared.state import Configs, Security, list_configured_groups, read_configs, read_security, read_topics
 from tools.declared.subjects import TypedSchema, conflicts_of, in_threads, mode_of, parse_stored
 from tools.declared.yaml_nodes import read_yaml
 from tools.names import check_name
@@ -63,19 +63,17 @@ def schema_directory(path: Path) -> Path:
     return path.with_name(f"{path.stem}-schemas")
 
 
-async def read_export(
-    reader: StateReader, registry: SchemaRegistry | None, sections: Collection[str], path: Path
-) -> Export:
+async def read_export(admin: Admin, registry: SchemaRegistry | None, sections: Collection[str], path: Path) -> Export:
     """`path` is where the file will be. Raises KafkaError and SchemaRegistryError."""
     export = Export()
     if "topics" in sections:
-        export.sections["topics"] = await _topics(reader, export)
+        export.sections["topics"] = await _topics(admin, export)
     if "services" in sections:
-        export.sections["services"] = _services(await reader.read_security(), export)
+        export.sections["services"] = _services(await read_security(admin), export)
     if "queues" in sections:
-        if (groups := await reader.list_configured_groups()) is None:
+        if (groups := await list_configured_groups(admin)) is None:
             export.left_out.append("the configs of queues, which this cluster cannot list")
-        configs = await reader.read_configs(ResourceType.GROUP, groups or ())
+        configs = await read_configs(admin, ResourceType.GROUP, groups or ())
         configured = [name for name, each in configs.items() if each.own]
         names = _declarable("queue", configured, partial(check_name, "queue"), export)
         export.sections["queues"] = {name: _config_fields(configs[name].own) for name in names}
@@ -86,9 +84,9 @@ async def read_export(
     return export
 
 
-async def _topics(reader: StateReader, export: Export) -> dict[str, Any]:
-    topics, found = {}, await reader.read_topics()
-    for name, configs in (await reader.read_configs(ResourceType.TOPIC, found)).items():
+async def _topics(admin: Admin, export: Export) -> dict[str, Any]:
+    topics, found = {}, await read_topics(admin)
+    for name, configs in (await read_configs(admin, ResourceType.TOPIC, found)).items():
         factors = {len(each.replicas) for each in found[name].partitions.values()}
         if len(factors) > 1:
             export.left_out.append(f"the replicas of the topic {name}, whose partitions have different numbers of them")

@@ -1,11 +1,15 @@
-"""Reads what a cluster has of the things that a file can declare. It uses only APIs that Apache Kafka has too."""
+"""Reads what a cluster has of the things that a file can declare. Raises KafkaError.
+
+It uses only APIs that Apache Kafka has too.
+"""
 
 from collections.abc import Awaitable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import Final, TypeVar
 
-from client.admin.admin import ConfigEntry, ConfigResource, ConfigSource, ResourceType
+from client.admin.admin import Admin, ConfigEntry, ConfigResource, ConfigSource, ResourceType
+from client.admin.calls import cluster_of
 from client.errors import ClientError
 from client.network.metadata import TopicMetadata
 from cluster.config.share_defaults import DEAD_LETTER_TOPIC
@@ -21,7 +25,6 @@ from tools.changes.dead_letter_topics import DeadLetterTopics, read_dead_letter_
 from tools.changes.settings import is_blumfeld
 from tools.configured_groups import configured_groups
 from tools.declared.model import Declaration
-from tools.reports.removals import RemovalAdmin
 from tools.reports.topics import OPTIONAL_TIMEOUT_MS
 from tools.security.users import list_users
 
@@ -80,100 +83,106 @@ class ClusterState:
         return {**self.queue_configs[queue].values, **declared}.get(DEAD_LETTER_TOPIC, "").strip()
 
 
-class StateReader(RemovalAdmin):
-    """The methods raise KafkaError."""
+async def read_state(admin: Admin, declared: Declaration, *, only_declared_keys: bool = False) -> ClusterState:
+    """A topic has dozens of configs. With `only_declared_keys`, the state does not show which the file omits."""
+    topics = await read_topics(admin) if declared.topics else {}
+    await _refuse_hidden(admin, declared.topics.keys() - topics.keys())
+    keys = {key for each in declared.topics.values() for key in each.configs} if only_declared_keys else None
+    state = ClusterState(
+        topics=topics,
+        topic_configs=await read_configs(admin, ResourceType.TOPIC, declared.topics.keys() & topics.keys(), keys),
+        security=await read_security(admin, declared) if declared.services else Security(),
+        queue_configs=await read_configs(admin, ResourceType.GROUP, declared.queues),
+        groups=await _groups_in_use(admin, declared.queues) if declared.queues else (),
+    )
+    if only_declared_keys or not (declared.topics or declared.queues):
+        return state
+    names = {state.dead_letter_topic(*each) for each in declared.queues.items()} - {""}
+    found = await read_dead_letter_topics(admin, names)
+    return replace(state, dead_letters=found, has_default_dead_letters=await is_blumfeld(admin))
 
-    async def read_state(self, declared: Declaration, *, only_declared_keys: bool = False) -> ClusterState:
-        """A topic has dozens of configs. With `only_declared_keys`, the state does not show which the file omits."""
-        topics = await self.read_topics() if declared.topics else {}
-        await self._refuse_hidden(declared.topics.keys() - topics.keys())
-        keys = {key for each in declared.topics.values() for key in each.configs} if only_declared_keys else None
-        state = ClusterState(
-            topics=topics,
-            topic_configs=await self.read_configs(ResourceType.TOPIC, declared.topics.keys() & topics.keys(), keys),
-            security=await self.read_security(declared) if declared.services else Security(),
-            queue_configs=await self.read_configs(ResourceType.GROUP, declared.queues),
-            groups=await self._groups_in_use(declared.queues) if declared.queues else (),
-        )
-        if only_declared_keys or not (declared.topics or declared.queues):
-            return state
-        names = {state.dead_letter_topic(*each) for each in declared.queues.items()} - {""}
-        found = await read_dead_letter_topics(self, names)
-        return replace(state, dead_letters=found, has_default_dead_letters=await is_blumfeld(self))
 
-    async def _refuse_hidden(self, unlisted: Collection[str]) -> None:
-        """A list omits the topics that the user may not describe, which would then look missing."""
-        described = await self.describe_topics(sorted(unlisted)) if unlisted else {}
-        for name, found in described.items():
-            if isinstance(found, KafkaError) and found.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED:
-                problem, advice = "this user cannot see whether the topic exists", "allow Describe on the topic"
-                raise ClientError(found.code, problem, subject=name, advice=advice)
+async def _refuse_hidden(admin: Admin, unlisted: Collection[str]) -> None:
+    """A list omits the topics that the user may not describe, which would then look missing."""
+    described = await admin.describe_topics(sorted(unlisted)) if unlisted else {}
+    for name, found in described.items():
+        if isinstance(found, KafkaError) and found.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED:
+            problem, advice = "this user cannot see whether the topic exists", "allow Describe on the topic"
+            raise ClientError(found.code, problem, subject=name, advice=advice)
 
-    async def _groups_in_use(self, queues: Collection[str]) -> Collection[str]:
-        """Without Describe on the cluster, the list omits groups whose configs the user may still change."""
-        deadline, request = self._cluster.deadline(), DescribeClusterRequest(include_cluster_authorized_operations=True)
-        response = await self._cluster.retrying(lambda: self._call(None, request, deadline), deadline)
-        if not response.cluster_authorized_operations & 1 << AclOperation.DESCRIBE:
-            return queues
-        return {each.group_id for each in await self.list_groups()}
 
-    async def read_topics(self) -> dict[str, TopicMetadata]:
-        """A partition that is being moved has the replicas at which it will end, if the user may see that."""
-        topics = {each.name: each for each in await self.list_topics() if each.name not in SYSTEM_TOPICS}
-        partitions = {name: dict(each.partitions) for name, each in topics.items()}
-        with suppress(KafkaError):
-            moves = await self.list_partition_reassignments(timeout_ms=OPTIONAL_TIMEOUT_MS)
-            for (name, number), move in moves.items():
-                if found := partitions.get(name, {}).get(number):
-                    staying = tuple(each for each in move.replicas if each not in move.removing)
-                    partitions[name][number] = replace(found, replicas=staying)
-        return {name: replace(each, partitions=partitions[name]) for name, each in topics.items()}
+async def _groups_in_use(admin: Admin, queues: Collection[str]) -> Collection[str]:
+    """Without Describe on the cluster, the list omits groups whose configs the user may still change."""
+    cluster, request = cluster_of(admin), DescribeClusterRequest(include_cluster_authorized_operations=True)
+    deadline = cluster.deadline()
+    response = await cluster.retrying(lambda: cluster.request(None, request, deadline), deadline)
+    if not response.cluster_authorized_operations & 1 << AclOperation.DESCRIBE:
+        return queues
+    return {each.group_id for each in await admin.list_groups()}
 
-    async def read_configs(
-        self, kind: ResourceType, names: Collection[str], keys: Collection[str] | None = None
-    ) -> dict[str, Configs]:
-        described = await self.describe_configs([ConfigResource(kind, name) for name in sorted(names)], names=keys)
-        return {resource.name: _configs_of(entries) for resource, entries in described.items()}
 
-    async def read_security(self, declared: Declaration | None = None) -> Security:
-        """Without a declaration, read everything. Hosted clusters may refuse to describe users or quotas."""
-        services = None if declared is None else declared.services.values()
-        has_users = services is None or any(each.password for each in services)
-        has_quotas = services is None or any(each.quotas for each in services)
-        users = await list_users(self) if has_users else {}
-        of_users, others = {}, []
-        if has_quotas:
-            for quota in await self.describe_client_quotas():
-                if (name := quota.entity.get("user")) is not None and len(quota.entity) == 1:
-                    of_users[name] = quota.limits
-                else:
-                    others.append(quota.entity)
-        acls = await _unless(ErrorCode.SECURITY_DISABLED, self.describe_acls())
-        wanted = {user(name): each.acls for name, each in declared.services.items()} if declared else {}
-        present = {each for each in acls or () if each.principal in wanted}
-        differs = acls is not None and present != set().union(*wanted.values())
-        return Security(
-            acls=acls,
-            is_open_without_entries=differs and await self._is_open_without_entries(),
-            mechanisms={name: [each.mechanism for each in infos] for name, infos in users.items()},
-            quotas=of_users,
-            other_quotas=others,
-        )
+async def read_topics(admin: Admin) -> dict[str, TopicMetadata]:
+    """A partition that is being moved has the replicas at which it will end, if the user may see that."""
+    topics = {each.name: each for each in await admin.list_topics() if each.name not in SYSTEM_TOPICS}
+    partitions = {name: dict(each.partitions) for name, each in topics.items()}
+    with suppress(KafkaError):
+        moves = await admin.list_partition_reassignments(timeout_ms=OPTIONAL_TIMEOUT_MS)
+        for (name, number), move in moves.items():
+            if found := partitions.get(name, {}).get(number):
+                staying = tuple(each for each in move.replicas if each not in move.removing)
+                partitions[name][number] = replace(found, replicas=staying)
+    return {name: replace(each, partitions=partitions[name]) for name, each in topics.items()}
 
-    async def _is_open_without_entries(self) -> bool:
-        """The user may lack the permission to read the setting, and Apache Kafka never shows its value."""
-        cluster = await self.describe_cluster()
-        brokers = [ConfigResource(ResourceType.BROKER, str(each.node_id)) for each in cluster.brokers]
-        return any(
-            isinstance(entries, KafkaError) or [(each.value or "").strip().lower() for each in entries] != ["false"]
-            for entries in (await self.describe_configs(brokers, names=[_OPEN_WITHOUT_ENTRIES])).values()
-        )
 
-    async def list_configured_groups(self) -> list[str] | None:
-        """Return None for Apache Kafka before 4.1, which cannot list them."""
-        deadline = self._cluster.deadline()
-        listing = self._cluster.retrying(lambda: configured_groups(self, deadline), deadline)
-        return await _unless(ErrorCode.UNSUPPORTED_VERSION, listing)
+async def read_configs(
+    admin: Admin, kind: ResourceType, names: Collection[str], keys: Collection[str] | None = None
+) -> dict[str, Configs]:
+    described = await admin.describe_configs([ConfigResource(kind, name) for name in sorted(names)], names=keys)
+    return {resource.name: _configs_of(entries) for resource, entries in described.items()}
+
+
+async def read_security(admin: Admin, declared: Declaration | None = None) -> Security:
+    """Without a declaration, read everything. Hosted clusters may refuse to describe users or quotas."""
+    services = None if declared is None else declared.services.values()
+    has_users = services is None or any(each.password for each in services)
+    has_quotas = services is None or any(each.quotas for each in services)
+    users = await list_users(admin) if has_users else {}
+    of_users, others = {}, []
+    if has_quotas:
+        for quota in await admin.describe_client_quotas():
+            if (name := quota.entity.get("user")) is not None and len(quota.entity) == 1:
+                of_users[name] = quota.limits
+            else:
+                others.append(quota.entity)
+    acls = await _unless(ErrorCode.SECURITY_DISABLED, admin.describe_acls())
+    wanted = {user(name): each.acls for name, each in declared.services.items()} if declared else {}
+    present = {each for each in acls or () if each.principal in wanted}
+    differs = acls is not None and present != set().union(*wanted.values())
+    return Security(
+        acls=acls,
+        is_open_without_entries=differs and await _is_open_without_entries(admin),
+        mechanisms={name: [each.mechanism for each in infos] for name, infos in users.items()},
+        quotas=of_users,
+        other_quotas=others,
+    )
+
+
+async def _is_open_without_entries(admin: Admin) -> bool:
+    """The user may lack the permission to read the setting, and Apache Kafka never shows its value."""
+    cluster = await admin.describe_cluster()
+    brokers = [ConfigResource(ResourceType.BROKER, str(each.node_id)) for each in cluster.brokers]
+    return any(
+        isinstance(entries, KafkaError) or [(each.value or "").strip().lower() for each in entries] != ["false"]
+        for entries in (await admin.describe_configs(brokers, names=[_OPEN_WITHOUT_ENTRIES])).values()
+    )
+
+
+async def list_configured_groups(admin: Admin) -> list[str] | None:
+    """Return None for Apache Kafka before 4.1, which cannot list them."""
+    cluster = cluster_of(admin)
+    deadline = cluster.deadline()
+    listing = cluster.retrying(lambda: configured_groups(cluster, deadline), deadline)
+    return await _unless(ErrorCode.UNSUPPORTED_VERSION, listing)
 
 
 def _configs_of(entries: Sequence[ConfigEntry] | KafkaError) -> Configs:

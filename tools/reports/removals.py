@@ -9,6 +9,7 @@ from math import ceil
 from typing import Final, NamedTuple
 
 from client.admin.admin import Admin, ConfigChange, ConfigResource, ConfigSource, ResourceType
+from client.admin.calls import cluster_of
 from client.group.protocol import by_topic
 from client.network.metadata import TopicMetadata
 from client.offsets import EARLIEST, LATEST
@@ -69,107 +70,106 @@ class Removal(NamedTuple):
     unknown_partitions: int
 
 
-class RemovalAdmin(Admin):
-    async def removal_warning(self, resource: ConfigResource, changes: Collection[ConfigChange]) -> str:
-        """Describe what `alter_configs` would remove at once, or return nothing. Raises KafkaError."""
-        is_topic = resource.type is ResourceType.TOPIC
-        given = {each.name: each.value for each in changes}
-        values = {key: given[name] for key in _BROKER_KEYS if (name := key if is_topic else _BROKER_KEYS[key]) in given}
-        if not values:
-            return ""
-        if is_topic:
-            described = (await self.describe_topics([resource.name]))[resource.name]
-            topics, source = [] if isinstance(described, KafkaError) else [described], ConfigSource.TOPIC
+async def removal_warning(admin: Admin, resource: ConfigResource, changes: Collection[ConfigChange]) -> str:
+    """Describe what `alter_configs` would remove at once, or return nothing. Raises KafkaError."""
+    is_topic = resource.type is ResourceType.TOPIC
+    given = {each.name: each.value for each in changes}
+    values = {key: given[name] for key in _BROKER_KEYS if (name := key if is_topic else _BROKER_KEYS[key]) in given}
+    if not values:
+        return ""
+    if is_topic:
+        described = (await admin.describe_topics([resource.name]))[resource.name]
+        topics, source = [] if isinstance(described, KafkaError) else [described], ConfigSource.TOPIC
+    else:
+        topics = await admin.list_topics()
+        source = ConfigSource.DYNAMIC_BROKER if resource.name else ConfigSource.DYNAMIC_DEFAULT_BROKER
+    node_id = int(resource.name) if source is ConfigSource.DYNAMIC_BROKER else None
+    policies, tiered = {}, set()
+    for topic, entries in (await _settings(admin, [each.name for each in topics], node_id)).items():
+        if any(each.name == _TIERED and (each.value or "").lower() == "true" for each in entries):
+            tiered.add(topic)
+        # The broker refuses a value that is no number.
+        with suppress(ValueError):
+            policies[topic] = _added_policy(_values(entries, {}, source), _values(entries, values, source))
+    affected = [each for each in topics if policies.get(each.name, _KEEPS_ALL) != _KEEPS_ALL]
+    return describe_removals(await _removals(admin, affected, policies), tiered) if affected else ""
+
+
+async def _settings(
+    admin: Admin, topics: Sequence[str], node_id: int | None
+) -> dict[str, Sequence[DescribeConfigsResourceResult]]:
+    cluster = cluster_of(admin)
+    found: dict[str, Sequence[DescribeConfigsResourceResult]] = {}
+    for start in range(0, len(topics), _TOPICS_PER_REQUEST):
+        resources = [
+            DescribeConfigsResource(
+                resource_type=ResourceType.TOPIC, resource_name=each, configuration_keys=[*_BROKER_KEYS, _TIERED]
+            )
+            for each in topics[start : start + _TOPICS_PER_REQUEST]
+        ]
+        request = DescribeConfigsRequest(resources=resources, include_synonyms=True)
+        response = await cluster.request(node_id, request, cluster.deadline())
+        found |= {each.resource_name: each.configs for each in response.results if not each.error_code}
+    return found
+
+
+async def _removals(admin: Admin, topics: Sequence[TopicMetadata], policies: Mapping[str, Policy]) -> list[Removal]:
+    leaders = {
+        TopicPartition(topic.name, number): state.leader_id
+        for topic in topics
+        for number, state in topic.partitions.items()
+    }
+    now_ms, limits = cluster_of(admin).clock.wall_ms(), {key: policies[key.topic] for key in leaders}
+    starts = await _offsets(admin, dict.fromkeys(leaders, EARLIEST))
+    ends = await _offsets(admin, dict.fromkeys(starts, LATEST))
+    times = {key: max(now_ms - limits[key].retention_ms, 0) for key in ends if limits[key].retention_ms >= 0}
+    by_time = await _offsets(admin, times)
+    segments = await _segments(admin, {key: leaders[key] for key in ends if limits[key].retention_bytes >= 0})
+    removals = {each.name: Removal(each.name, 0, 0, 0, 0) for each in topics}
+    for key, policy in limits.items():
+        topic, records, expired, compacted, unknown = removals[key.topic]
+        if key not in ends or (key in times) != (key in by_time) or (policy.retention_bytes >= 0) != (key in segments):
+            unknown += 1
         else:
-            topics = await self.list_topics()
-            source = ConfigSource.DYNAMIC_BROKER if resource.name else ConfigSource.DYNAMIC_DEFAULT_BROKER
-        node_id = int(resource.name) if source is ConfigSource.DYNAMIC_BROKER else None
-        policies, tiered = {}, set()
-        for topic, entries in (await self._settings([each.name for each in topics], node_id)).items():
-            if any(each.name == _TIERED and (each.value or "").lower() == "true" for each in entries):
-                tiered.add(topic)
-            # The broker refuses a value that is no number.
-            with suppress(ValueError):
-                policies[topic] = _added_policy(_values(entries, {}, source), _values(entries, values, source))
-        affected = [each for each in topics if policies.get(each.name, _KEEPS_ALL) != _KEEPS_ALL]
-        return describe_removals(await self._removals(affected, policies), tiered) if affected else ""
+            offsets = range(starts[key], ends[key])
+            # No request tells when a record arrived.
+            unknown += policy.expires_future and bool(offsets)
+            kept = by_time.get(key, offsets.start)
+            kept = offsets.stop if kept < 0 else kept
+            if key in segments:
+                kept = max(kept, _start_within(segments[key], offsets, policy.retention_bytes))
+            records, expired = records + len(offsets), expired + len(offsets[: max(kept - offsets.start, 0)])
+            compacted += len(range(max(kept, offsets.start), offsets.stop)) if policy.compacts else 0
+        removals[topic] = Removal(topic, records, expired, compacted, unknown)
+    return list(removals.values())
 
-    async def _settings(
-        self, topics: Sequence[str], node_id: int | None
-    ) -> dict[str, Sequence[DescribeConfigsResourceResult]]:
-        found: dict[str, Sequence[DescribeConfigsResourceResult]] = {}
-        for start in range(0, len(topics), _TOPICS_PER_REQUEST):
-            resources = [
-                DescribeConfigsResource(
-                    resource_type=ResourceType.TOPIC, resource_name=each, configuration_keys=[*_BROKER_KEYS, _TIERED]
-                )
-                for each in topics[start : start + _TOPICS_PER_REQUEST]
-            ]
-            request = DescribeConfigsRequest(resources=resources, include_synonyms=True)
-            response = await self._call(node_id, request, self._cluster.deadline())
-            found |= {each.resource_name: each.configs for each in response.results if not each.error_code}
-        return found
 
-    async def _removals(self, topics: Sequence[TopicMetadata], policies: Mapping[str, Policy]) -> list[Removal]:
-        leaders = {
-            TopicPartition(topic.name, number): state.leader_id
-            for topic in topics
-            for number, state in topic.partitions.items()
-        }
-        now_ms, limits = self._cluster.clock.wall_ms(), {key: policies[key.topic] for key in leaders}
-        starts = await self._offsets(dict.fromkeys(leaders, EARLIEST))
-        ends = await self._offsets(dict.fromkeys(starts, LATEST))
-        times = {key: max(now_ms - limits[key].retention_ms, 0) for key in ends if limits[key].retention_ms >= 0}
-        by_time = await self._offsets(times)
-        segments = await self._segments({key: leaders[key] for key in ends if limits[key].retention_bytes >= 0})
-        removals = {each.name: Removal(each.name, 0, 0, 0, 0) for each in topics}
-        for key, policy in limits.items():
-            topic, records, expired, compacted, unknown = removals[key.topic]
-            if (
-                key not in ends
-                or (key in times) != (key in by_time)
-                or (policy.retention_bytes >= 0) != (key in segments)
-            ):
-                unknown += 1
-            else:
-                offsets = range(starts[key], ends[key])
-                # No request tells when a record arrived.
-                unknown += policy.expires_future and bool(offsets)
-                kept = by_time.get(key, offsets.start)
-                kept = offsets.stop if kept < 0 else kept
-                if key in segments:
-                    kept = max(kept, _start_within(segments[key], offsets, policy.retention_bytes))
-                records, expired = records + len(offsets), expired + len(offsets[: max(kept - offsets.start, 0)])
-                compacted += len(range(max(kept, offsets.start), offsets.stop)) if policy.compacts else 0
-            removals[topic] = Removal(topic, records, expired, compacted, unknown)
-        return list(removals.values())
+async def _offsets(admin: Admin, wanted: Mapping[TopicPartition, int]) -> dict[TopicPartition, int]:
+    """Leave out the partitions that fail."""
+    with suppress(KafkaError):
+        found = await admin.list_offsets(wanted, timeout_ms=OPTIONAL_TIMEOUT_MS) if wanted else {}
+        return {key: each.offset for key, each in found.items() if not isinstance(each, KafkaError)}
+    return {}
 
-    async def _offsets(self, wanted: Mapping[TopicPartition, int]) -> dict[TopicPartition, int]:
-        """Leave out the partitions that fail."""
+
+async def _segments(
+    admin: Admin, leaders: Mapping[TopicPartition, int]
+) -> dict[TopicPartition, Sequence[DescribeLogDirsSegment] | int]:
+    """Return the segments of each leader, or the size of its log if those are not known. Leave out failures."""
+    cluster = cluster_of(admin)
+    found: dict[TopicPartition, Sequence[DescribeLogDirsSegment] | int] = {}
+    for node_id in set(leaders.values()):
+        led = [key for key, leader in leaders.items() if leader == node_id]
+        topics = [DescribableLogDirTopic(topic=topic, partitions=numbers) for topic, numbers in by_topic(led)]
+        request = DescribeLogDirsRequest(topics=topics, include_strays=True, include_segments=True)
         with suppress(KafkaError):
-            found = await self.list_offsets(wanted, timeout_ms=OPTIONAL_TIMEOUT_MS) if wanted else {}
-            return {key: each.offset for key, each in found.items() if not isinstance(each, KafkaError)}
-        return {}
-
-    async def _segments(
-        self, leaders: Mapping[TopicPartition, int]
-    ) -> dict[TopicPartition, Sequence[DescribeLogDirsSegment] | int]:
-        """Return the segments of each leader, or the size of its log if those are not known. Leave out failures."""
-        found: dict[TopicPartition, Sequence[DescribeLogDirsSegment] | int] = {}
-        for node_id in set(leaders.values()):
-            led = [key for key, leader in leaders.items() if leader == node_id]
-            topics = [DescribableLogDirTopic(topic=topic, partitions=numbers) for topic, numbers in by_topic(led)]
-            request = DescribeLogDirsRequest(topics=topics, include_strays=True, include_segments=True)
-            with suppress(KafkaError):
-                for result in (await self._call(node_id, request, self._cluster.deadline(OPTIONAL_TIMEOUT_MS))).results:
-                    for topic in result.topics:
-                        for each in topic.partitions:
-                            found[TopicPartition(topic.name, each.partition_index)] = (
-                                each.segments or each.partition_size
-                            )
-                    for log in result.tiered:
-                        found[TopicPartition(log.topic, log.partition_index)] = log.remote_bytes + log.pending_bytes
-        return found
+            for result in (await cluster.request(node_id, request, cluster.deadline(OPTIONAL_TIMEOUT_MS))).results:
+                for topic in result.topics:
+                    for each in topic.partitions:
+                        found[TopicPartition(topic.name, each.partition_index)] = each.segments or each.partition_size
+                for log in result.tiered:
+                    found[TopicPartition(log.topic, log.partition_index)] = log.remote_bytes + log.pending_bytes
+    return found
 
 
 def _values(

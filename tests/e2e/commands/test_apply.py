@@ -17,7 +17,8 @@ from blumfeld import ConfigResource, ResourceType, SchemaRegistry
 from blumfeld.sync import Admin
 from blumfeld.testing import local_cluster
 from cli.main import main
-from client.admin.calls import AdminCalls
+from client.admin.admin import Admin as AsyncAdmin
+from client.network.client import Cluster
 from client.schemas.registry import SchemaReference, SchemaText
 from tests.e2e.commands.declared_effects import Place, check_copy, check_effects
 from tests.e2e.commands.declared_files import avro, check_cluster, draw
@@ -69,14 +70,14 @@ def exported(cluster, name):
 
 def interrupt_at(monkeypatch, number, *, has_effect):
     """The command dies at its nth change, before or after the cluster has got it."""
-    changes, send, call = itertools.count(), AdminCalls._send, SchemaRegistry._call
+    changes, send, call = itertools.count(), Cluster.request, SchemaRegistry._call
 
-    async def sending(admin, connection, request, deadline):
+    async def sending(cluster, to, request, deadline):
         is_change = request.api.name.startswith(CHANGING_APIS) and not getattr(request, "validate_only", False)
         if not (is_change and (position := next(changes)) >= number):
-            return await send(admin, connection, request, deadline)
+            return await send(cluster, to, request, deadline)
         if has_effect and position == number:
-            await send(admin, connection, request, deadline)
+            await send(cluster, to, request, deadline)
         raise Killed
 
     def calling(registry, method, path, *arguments, **query):
@@ -89,7 +90,7 @@ def interrupt_at(monkeypatch, number, *, has_effect):
             call(registry, method, path, *arguments, **query)
         raise Killed
 
-    monkeypatch.setattr(AdminCalls, "_send", sending)
+    monkeypatch.setattr(Cluster, "request", sending)
     monkeypatch.setattr(SchemaRegistry, "_call", calling)
 
 
@@ -391,8 +392,8 @@ def test_a_queue_that_the_user_cannot_list_counts_as_existing(cluster, tmp_path)
     target = replace(cluster._target(), settings={**cluster._target().settings, **login})
 
     async def make_plan():
-        async with Applier(target.config()) as admin:
-            return await admin.make_plan(read_declaration(tmp_path / "f.yaml"), None)
+        async with AsyncAdmin(target.config()) as admin:
+            return await Applier(admin).make_plan(read_declaration(tmp_path / "f.yaml"), None)
 
     [step] = asyncio.run(make_plan()).steps
     assert step.risk.name == "hidden/errors.deadletterqueue.topic.name="

@@ -18,7 +18,7 @@ from tests.sim.injection.wrong_clocks import shift_clocks
 from tests.sim.tiering.tiered_cluster import T0, TieredCluster, simulated, value, values
 from tests.sim.tiering.tiered_steps import limit_disks
 from tools.copying.calls import BackupAdmin
-from tools.reports.removals import RemovalAdmin
+from tools.reports.removals import removal_warning
 
 ALL, NONE = [list(range(30))] * 3, [[]] * 3
 TOPIC, CLUSTER = ConfigResource(ResourceType.TOPIC, "t"), ConfigResource(ResourceType.BROKER, "")
@@ -281,7 +281,7 @@ def test_a_change_of_settings_announces_what_it_removes(own, default, resource, 
             await lab.admin.alter_configs(CLUSTER, [ConfigChange("log.retention.ms", default)])
         await lab.write(range(30), timestamp=lambda number: lab.clock.wall_ms() - 7_200_000 * (number < 10))
         await asyncio.sleep(0.1)
-        warning = await RemovalAdmin(cluster=lab.admin.cluster).removal_warning(resource, [ConfigChange(*change)])
+        warning = await removal_warning(lab.admin, resource, [ConfigChange(*change)])
         assert expected in warning if expected else warning == ""
         assert await lab.read() == values(range(30))
 
@@ -293,7 +293,7 @@ async def test_a_lower_size_removes_as_many_records_as_it_has_announced(lab):
     await filled(lab)
     for size in (4000, 3000, 1000, 0):
         change, before = [ConfigChange("retention.bytes", str(size))], len(await lab.read())
-        warning = await RemovalAdmin(cluster=lab.admin.cluster).removal_warning(TOPIC, change)
+        warning = await removal_warning(lab.admin, TOPIC, change)
         await lab.admin.alter_configs(TOPIC, change)
         await asyncio.sleep(2)
         removed = before - len(await lab.read())
@@ -304,11 +304,11 @@ async def test_a_lower_size_removes_as_many_records_as_it_has_announced(lab):
 async def test_a_lower_limit_for_future_timestamps_warns_if_the_topic_has_a_retention(lab):
     await lab.create(remote_storage_enable=False)
     await lab.write(range(4), timestamp=lambda _: lab.clock.wall_ms() + 1_800_000)
-    admin, lower = RemovalAdmin(cluster=lab.admin.cluster), ConfigChange("message.timestamp.after.max.ms", "0")
+    lower = ConfigChange("message.timestamp.after.max.ms", "0")
     await lab.admin.alter_configs(TOPIC, [ConfigChange("retention.ms", "60000")])
     await asyncio.sleep(0.1)
-    assert "may be removed from 1 partition" in await admin.removal_warning(TOPIC, [lower])
-    assert await admin.removal_warning(TOPIC, [lower, ConfigChange("retention.ms", "-1")]) == ""
+    assert "may be removed from 1 partition" in await removal_warning(lab.admin, TOPIC, [lower])
+    assert await removal_warning(lab.admin, TOPIC, [lower, ConfigChange("retention.ms", "-1")]) == ""
 
 
 @simulated()
@@ -316,7 +316,7 @@ async def test_the_warning_says_that_retention_is_final_for_a_tiered_topic(lab):
     await lab.create(local_retention_ms=-2)
     await lab.write(range(4))
     await asyncio.sleep(1)
-    warning = await RemovalAdmin(cluster=lab.admin.cluster).removal_warning(TOPIC, [ConfigChange("retention.ms", "7")])
+    warning = await removal_warning(lab.admin, TOPIC, [ConfigChange("retention.ms", "7")])
     assert warning.endswith("cannot be undone for t")
 
 
@@ -328,9 +328,7 @@ async def test_the_retention_of_the_files_counts_when_a_default_is_removed(lab):
     await lab.write(range(30), timestamp=lambda number: lab.clock.wall_ms() - 7_200_000 * (number < 10))
     lab.kill(lab.state(T0._replace(partition=1)).leader)
     await asyncio.sleep(3)
-    assert await RemovalAdmin(cluster=lab.admin.cluster).removal_warning(
-        CLUSTER, [ConfigChange("log.retention.ms", None)]
-    ) == (
+    assert await removal_warning(lab.admin, CLUSTER, [ConfigChange("log.retention.ms", None)]) == (
         "retention will remove up to 10 of the 30 records of t; "
         "an unknown number of records may be removed from 1 partition of t"
     )

@@ -44,6 +44,9 @@ class _OneBroker(Cluster):
     async def leader_connection(self, partition, deadline):
         return self._admin, -1
 
+    async def request(self, to, request, deadline):
+        return await self._admin.request(to, request, deadline)
+
 
 class Rig(BackupAdmin):
     """`before_fetch` is called before each Fetch, and may change the log or raise."""
@@ -92,7 +95,7 @@ class Rig(BackupAdmin):
         response = await await_response(self.broker.call(received, version))
         return decode_message(type(response), version, encode_message(response, version))
 
-    async def _call(self, node_id, request, deadline):
+    async def request(self, node_id, request, deadline):
         return await self.call(request)
 
     async def given_up_offsets(self):

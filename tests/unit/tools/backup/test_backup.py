@@ -462,7 +462,7 @@ def test_the_metadata_of_a_cut_is_not_that_of_a_broker_that_lags(tmp_path):
     """It could lack a topic in which a transaction has committed."""
 
     class TwoBrokers(Rig):
-        async def _call(self, node_id, request, deadline):
+        async def request(self, node_id, request, deadline):
             return await (self if node_id == 2 else lagging).call(request)
 
         async def describe_cluster(self):

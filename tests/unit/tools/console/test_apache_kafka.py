@@ -8,7 +8,7 @@ from client.admin.admin import Admin, ConfigResource, ResourceType
 from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.messages import configs, scram
 from tests.unit.client.fake_cluster import FakeCluster
-from tools.reports.setting_meanings import MeaningsAdmin
+from tools.reports.setting_meanings import read_meanings
 from tools.security.users import list_users
 
 
@@ -19,9 +19,9 @@ def test_a_setting_has_its_brokers_own_description_as_plain_text():
         return configs.DescribeConfigsResponse(results=[configs.DescribeConfigsResult(configs=[entry])])
 
     async def main():
-        async with FakeCluster(1) as fake, MeaningsAdmin({"bootstrap.servers": fake.bootstrap_servers}) as admin:
+        async with FakeCluster(1) as fake, Admin({"bootstrap.servers": fake.bootstrap_servers}) as admin:
             fake.script(configs.DESCRIBE_CONFIGS, describe)
-            return await admin.meanings(ConfigResource(ResourceType.BROKER, "1"))
+            return await read_meanings(admin, ConfigResource(ResourceType.BROKER, "1"))
 
     assert asyncio.run(main()) == {"num.io.threads": "See a. Use <b> or <name>."}
 

@@ -12,10 +12,10 @@ from tools.copying.patterns import Patterns
 from tools.mirror.group_configs import GroupConfigCopy
 
 
-class EarlierKafka(BackupAdmin):
+class EarlierKafka(Cluster):
     """Before 4.1, Kafka cannot list the groups that have configs."""
 
-    async def _call(self, *_, **__):
+    async def request(self, *_, **__):
         raise KafkaError(ErrorCode.UNSUPPORTED_VERSION)
 
 
@@ -31,7 +31,7 @@ def test_a_source_that_cannot_list_the_configs_of_groups_is_named_with_the_cure(
     notes = []
 
     async def update():
-        source = EarlierKafka(cluster=Cluster(client_config({"bootstrap.servers": "unused:1"})))
+        source = BackupAdmin(cluster=EarlierKafka(client_config({"bootstrap.servers": "unused:1"})))
         destination = SimpleNamespace(export_metadata=None)
         await GroupConfigCopy(source, destination, EmptyLedger(), Patterns(), notes.append).update("source")
 
