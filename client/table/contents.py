@@ -8,11 +8,13 @@ from abc import abstractmethod
 from collections.abc import ItemsView, Iterable, Iterator, Mapping, Sequence, ValuesView
 from itertools import compress
 from operator import itemgetter, not_
-from typing import Any, Final, cast
+from typing import TYPE_CHECKING, Any, Final, TypeVar, cast, overload
 
 from client.consumer.decoder import DeserializationError, RecordDecoder
 from client.consumer.record_reader import ConsumerRecord
 from client.serializers import KeyT, ValueT
+
+T = TypeVar("T")
 
 _key_of: Final = itemgetter(ConsumerRecord._fields.index("key"))
 _value_of: Final = itemgetter(ConsumerRecord._fields.index("value"))
@@ -106,6 +108,17 @@ class TableView(Mapping[KeyT, ValueT]):
         if (record := _find(contents, key)) is None:
             raise KeyError(key)
         return cast("ValueT", contents.decoder.decode_field(record, "value"))
+
+    if TYPE_CHECKING:
+        # That of `Mapping`, which then takes a str too.
+
+        @overload
+        def get(self, key: KeyT | str, /) -> ValueT | None: ...
+
+        @overload
+        def get(self, key: KeyT | str, /, default: ValueT | T) -> ValueT | T: ...
+
+        def get(self, key: KeyT | str, /, default: object = None) -> object: ...
 
     def __contains__(self, key: object) -> bool:
         return _find(self._contents, key) is not None
