@@ -5,11 +5,10 @@ do not, because its commit waits for them.
 """
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from contextvars import ContextVar
 from copy import copy
-from functools import partial
 from typing import Final, Protocol
 
 from cluster.errors import KafkaError
@@ -18,8 +17,8 @@ from cluster.errors import KafkaError
 class Send(Protocol):
     """What either producer's `send` returns. Any thread may call these methods."""
 
-    def _watch(self, on_done: Callable[[], None]) -> None:
-        """Let the record not linger. Call `on_done` at least once, in any thread, when it has its result."""
+    def _watch(self, result: "asyncio.Future[None]") -> None:
+        """Let the record not linger. Pass `result` to `complete_all` at least once when the record has ended."""
 
     def _take_error(self) -> KafkaError | None:
         """Return the error of a record that has failed, unless the program has already got it from a call."""
@@ -41,7 +40,7 @@ class HandlerSends:
         loop = asyncio.get_running_loop()
         results = [loop.create_future() for _ in self.sends]
         for (send, _), result in zip(self.sends, results, strict=False):
-            send._watch(partial(_complete, result))
+            send._watch(result)
         for result in results:
             await result
 
@@ -61,11 +60,18 @@ def running_handler() -> HandlerSends | None:
     return sends if (sends := handler_sends.get()) is not None and sends.is_open else None
 
 
-def _complete(result: "asyncio.Future[None]") -> None:
-    def complete() -> None:
+def complete_all(results: "Iterable[asyncio.Future[None]]") -> None:
+    """Complete futures of `Send._watch`. Any thread may call it, and each loop is woken only once."""
+    by_loop: dict[asyncio.AbstractEventLoop, list[asyncio.Future[None]]] = {}
+    for result in results:
+        by_loop.setdefault(result.get_loop(), []).append(result)
+    for loop, own_results in by_loop.items():
+        # The worker's loop may have ended.
+        with suppress(RuntimeError):
+            loop.call_soon_threadsafe(_complete, own_results)
+
+
+def _complete(results: "list[asyncio.Future[None]]") -> None:
+    for result in results:
         if not result.done():
             result.set_result(None)
-
-    # The worker's loop may have ended.
-    with suppress(RuntimeError):
-        result.get_loop().call_soon_threadsafe(complete)
