@@ -1,16 +1,17 @@
 """The ASGI application: refuses foreign web pages, logs the caller in, and runs the route."""
 
 import asyncio
-from collections.abc import Mapping
 from contextlib import nullcontext
 from typing import Any, Final
-from urllib.parse import unquote
 
+from starlette.types import Receive, Scope, Send
+
+from tools.http.routing import segments_of
 from tools.rest import json_text, openapi
 from tools.rest.call import RESPONDED, Call
 from tools.rest.callers import Callers
 from tools.rest.errors import Code, RestError, as_rest_error
-from tools.rest.exchange import Exchange, Receive, Send, body_budget
+from tools.rest.exchange import Exchange, body_budget
 from tools.rest.fields import check_spelling
 from tools.rest.formats import V2_MEDIA_TYPE
 from tools.rest.instances import Instances
@@ -39,14 +40,13 @@ class App:
         self._shares = Shares(_REQUESTS_MAX, f"{_REQUESTS_MAX} requests are in progress -> try again later")
         self._requests: set[asyncio.Task[Any]] = set()
 
-    async def __call__(self, scope: Mapping[str, Any], receive: Receive, send: Send) -> None:
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         exchange = Exchange(scope, receive, send, self._budget)
         task = asyncio.current_task()
         assert task is not None
         self._requests.add(task)
         try:
-            # A name may contain slashes, so the path is split before it is decoded.
-            await self._serve(exchange, [unquote(segment) for segment in scope["raw_path"].split(b"/") if segment])
+            await self._serve(exchange, segments_of(scope))
         except asyncio.CancelledError:
             # Only a server that stops cancels a request, and the task ends here.
             if exchange.has_responded:

@@ -2,10 +2,12 @@
 
 import asyncio
 import re
-from collections.abc import Awaitable, Callable, Mapping
 from functools import cached_property
 from typing import Any, Final
 from urllib.parse import parse_qsl
+
+from starlette.requests import ClientDisconnect, Request
+from starlette.types import Receive, Scope, Send
 
 from cluster.ids import Endpoint
 from cluster.security.hosts import client_host
@@ -26,9 +28,6 @@ TRANSFER_TIMEOUT_S: Final = 30
 _SMALL_BODY_BYTES: Final = 2**14
 _PREFIX: Final = re.compile(r"(/[\w.~%-]+)*", re.ASCII)
 
-Receive = Callable[[], Awaitable[Mapping[str, Any]]]
-Send = Callable[[Any], Awaitable[None]]
-
 
 def body_budget() -> Shares:
     """Return a count of the bytes of the bodies of all requests in progress."""
@@ -39,9 +38,9 @@ def body_budget() -> Shares:
 class Exchange:
     """Call `end` when the request is done."""
 
-    def __init__(self, scope: Mapping[str, Any], receive: Receive, send: Send, budget: Shares) -> None:
+    def __init__(self, scope: Scope, receive: Receive, send: Send, budget: Shares) -> None:
         self._scope = scope
-        self._receive = receive
+        self._request = Request(scope, receive)
         self._send = send
         self._budget = budget
         self._body_bytes = 0
@@ -52,7 +51,7 @@ class Exchange:
         self.is_v3: bool = scope["raw_path"].startswith(b"/v3/")
         self.has_query = bool(scope["query_string"])
         #: The names are in lower case.
-        self.headers = {name.decode("latin-1"): value.decode("latin-1") for name, value in scope["headers"]}
+        self.headers = dict(self._request.headers.items())
         self.response_headers = [(b"x-content-type-options", b"nosniff"), (b"cache-control", b"no-store")]
         self.has_responded = False
 
@@ -87,16 +86,14 @@ class Exchange:
         if (encoding := self.headers.get("content-encoding", "").lower()) not in ("", "identity"):
             refusal = f"the proxy does not read Content-Encoding: {encoding[:100]} -> send the body uncompressed"
             raise RestError(Code.UNSUPPORTED_MEDIA_TYPE, refusal)
-        chunks, has_more = [], True
+        chunks = []
         try:
             async with asyncio.timeout(TRANSFER_TIMEOUT_S):
-                while has_more:
-                    message = await self._receive()
-                    if message["type"] == "http.disconnect":
-                        raise RestError(Code.BAD_REQUEST, "the body is incomplete")
-                    chunks.append(message["body"])
-                    has_more = message.get("more_body", False)
-                    self._count(len(message["body"]), bytes_max)
+                async for chunk in self._request.stream():
+                    chunks.append(chunk)
+                    self._count(len(chunk), bytes_max)
+        except ClientDisconnect:
+            raise RestError(Code.BAD_REQUEST, "the body is incomplete") from None
         except TimeoutError:
             raise RestError(Code.BODY_TIMEOUT, f"the body has not arrived within {TRANSFER_TIMEOUT_S} s") from None
         return b"".join(chunks)

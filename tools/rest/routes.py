@@ -3,6 +3,7 @@
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final, NamedTuple
 
+from tools.http.routing import Paths
 from tools.rest import consume, events, produce, produce_v3, reads, topics, topics_v3
 from tools.rest.call import Call
 from tools.rest.errors import Code, RestError
@@ -73,20 +74,16 @@ ROUTES: Final = (
     Route("POST", f"{_INSTANCE}/positions/beginning", consume.seek_to_beginning, "Go to the start", "Partitions"),
     Route("POST", f"{_INSTANCE}/positions/end", consume.seek_to_end, "Go to the end", "Partitions"),
 )  # fmt: skip
-_SEGMENTS: Final = [(route, route.path.split("/")[1:]) for route in ROUTES]
+_PATHS: Final = Paths((route.path, route) for route in ROUTES)
 
 
 def find_route(method: str, segments: Sequence[str]) -> tuple[Route, dict[str, str]]:
     """Return the route, and the variable parts of its path. Raises RestError."""
     methods = []
-    for route, pattern in _SEGMENTS:
-        if len(pattern) != len(segments):
-            continue
-        pairs = list(zip(pattern, segments, strict=True))
-        if all(name == segment or name[0] == "{" for name, segment in pairs):
-            if route.method == method:
-                return route, {name[1:-1]: segment for name, segment in pairs if name[0] == "{"}
-            methods.append(route.method)
+    for route, variables in _PATHS.matching(segments):
+        if route.method == method:
+            return route, variables
+        methods.append(route.method)
     if methods:
         raise RestError(Code.METHOD_NOT_ALLOWED, f"this path takes {' and '.join(methods)}", methods=methods)
     raise RestError(Code.NOT_FOUND, "the REST proxy has no such path -> /openapi.json lists the paths")

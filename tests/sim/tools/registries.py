@@ -134,7 +134,7 @@ class Instance:
         async def send(message):
             sent.append(message)
 
-        scope = {"method": method, "raw_path": path, "query_string": query, "headers": headers}
+        scope = {"type": "http", "method": method, "raw_path": path, "query_string": query, "headers": headers}
         task = self.world.act(self._app(scope, receive, send), line, self.process)
         while self.process.alive and not task.done():
             await asyncio.wait([task], timeout=1)

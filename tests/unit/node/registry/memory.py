@@ -53,6 +53,6 @@ class MemoryRegistry:
         async def send(message):
             sent.append(message)
 
-        scope = {"method": method, "raw_path": path, "query_string": query, "headers": headers}
+        scope = {"type": "http", "method": method, "raw_path": path, "query_string": query, "headers": headers}
         asyncio.run(self._app(scope, receive, send))
         return sent[0]["status"], json.loads(sent[1]["body"] or b"null")
