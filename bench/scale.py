@@ -424,7 +424,9 @@ def measure_segments(directory: str, count: int, segment_mb: int) -> None:
 
 
 def _open(root: str) -> LogDir:
-    return open_log_dir(HostDisk(root), cluster_id="c", node_id=1, new_directory_id=Uuid(b"d" * 16))
+    return open_log_dir(
+        HostDisk(root), cluster_id="c", node_id=1, new_directory_id=Uuid(b"d" * 16), on_catalog_failure=print
+    )
 
 
 def _fill_sparsely(log: PartitionLog, template: bytearray, batches: int) -> None:

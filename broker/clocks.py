@@ -67,13 +67,13 @@ class AgreedTime(NamedTuple):
 class AgreedClock:
     """Implements `Clock`. The timestamps that a broker writes and checks come from here."""
 
-    def __init__(self, host: Clock) -> None:
+    def __init__(self, host: Clock, on_outvoted: Callable[[], None]) -> None:
         self.host = host
         self.now_ms = host.now_ms
         self.sleep_ms = host.sleep_ms
         self.call_later_ms = host.call_later_ms
         #: Called whenever another machine's time is used. All clocks may have been set since they were read.
-        self.on_outvoted: Callable[[], None] = lambda: None
+        self.on_outvoted = on_outvoted
         self._origins: Sequence[int] = ()
 
     def set_origins(self, origins: Sequence[int]) -> None:

@@ -17,6 +17,7 @@ from broker.assembly.replication import ReplicationParts
 from broker.assembly.services import ServiceParts
 from broker.clocks import AgreedClock
 from broker.log.log_dir import LogDir, WrongDirectory, open_log_dir
+from broker.log.partition_log import PartitionLog
 from broker.maintenance.deleted_records import DeletedRecords
 from broker.maintenance.disk_restarts import DiskRestarts
 from broker.maintenance.log_loading import create_journal, load_logs
@@ -42,6 +43,7 @@ from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import Listener
 from cluster.net.identity import CertificateExpiry
 from cluster.seams import Clock, Disk, Net, Rng, Spawner
+from cluster.tasks.wakeup import Wakeup
 
 log = logging.getLogger(__name__)
 
@@ -91,13 +93,15 @@ class BrokerServer:
         bucket: Bucket | None = None,
     ) -> None:
         self._config = config
-        self._clock = AgreedClock(clock)
+        views_due = Wakeup()
+        self._clock = AgreedClock(clock, views_due.set)
         self._process = BrokerProcess(
             config=config,
             live=LiveProperties(config.properties, self._dynamic_configs),
             net=net,
             disk=disk,
             clock=self._clock,
+            views_due=views_due,
             rng=rng,
             spawner=spawner,
             storage=StorageHealth(self._clock, fail_stop=fail_stop, exit_disk_full=exit_disk_full),
@@ -148,7 +152,11 @@ class BrokerServer:
             await wait_until_joined(process.net, self._clock, own_controller, self._link_settings)
         try:
             logs = open_log_dir(
-                process.disk, cluster_id=cluster_id, node_id=self._config.node_id, new_directory_id=process.rng.uuid()
+                process.disk,
+                cluster_id=cluster_id,
+                node_id=self._config.node_id,
+                new_directory_id=process.rng.uuid(),
+                on_catalog_failure=self._on_catalog_failure,
             )
         except WrongDirectory as error:
             raise StartRefused(f"log directory {self._config.log_dir}: {error}") from None
@@ -253,7 +261,7 @@ class BrokerServer:
 
     def _assemble(self, logs: LogDir, identity: BrokerIdentity) -> ControllerLink:
         process = self._process
-        replication = ReplicationParts(process, logs, identity, self._link_settings)
+        replication = ReplicationParts(process, logs, identity, self._link_settings, self._on_repair_needed)
         self._replicas, self._link = replication.replicas, replication.link
         restarts = DiskRestarts(
             link=replication.link,
@@ -273,6 +281,15 @@ class BrokerServer:
         for name, task in (*replication.tasks(), *self._maintenance.tasks(), *self._services.tasks()):
             process.spawner.spawn(task, name)
         return replication.link
+
+    def _on_catalog_failure(self, error: OSError) -> None:
+        """While the logs are loaded, the caller of the commit gets the error, and the start fails."""
+        if self._replicas is not None:
+            self._process.storage.on_error(error)
+
+    def _on_repair_needed(self, partition_log: PartitionLog) -> None:
+        assert self._maintenance is not None, "replicas are opened only after _assemble"
+        self._maintenance.repair.note(partition_log)
 
     def _dynamic_configs(self) -> Mapping[str, str]:
         """Return the dynamic configs of this broker."""

@@ -17,6 +17,7 @@ from broker.tiering.cache import ObjectCache
 from cluster.bucket.bucket import Bucket
 from cluster.config.node import NodeConfig
 from cluster.seams import Disk, Net, Rng, Spawner
+from cluster.tasks.wakeup import Wakeup
 
 #: The background tasks of a stage, each with its name.
 Tasks = Iterator[tuple[str, Coroutine[Any, Any, None]]]
@@ -31,6 +32,7 @@ class BrokerProcess:
         net: Net,
         disk: Disk,
         clock: AgreedClock,
+        views_due: Wakeup,
         rng: Rng,
         spawner: Spawner,
         storage: StorageHealth,
@@ -42,6 +44,8 @@ class BrokerProcess:
         self.net = net
         self.disk = disk
         self.clock = clock
+        #: Makes this broker exchange its view, which has its time, with the others.
+        self.views_due = views_due
         self.rng = rng
         self.spawner = spawner
         self.storage = storage

@@ -7,6 +7,7 @@ from broker.agreement.witnesses import Witnesses
 from broker.api.fetch.replica_selector import RACK_AWARE
 from broker.assembly.process import BrokerProcess, Tasks
 from broker.log.log_dir import LogDir
+from broker.log.partition_log import PartitionLog
 from broker.metadata.controller_link import ControllerLink
 from broker.metadata.failover import FailoverTracker
 from broker.metadata.link.context import BrokerIdentity, LinkSettings
@@ -31,13 +32,17 @@ from cluster.metadata.image import MetadataImage
 
 class ReplicationParts:
     def __init__(
-        self, process: BrokerProcess, logs: LogDir, identity: BrokerIdentity, link_settings: LinkSettings
+        self,
+        process: BrokerProcess,
+        logs: LogDir,
+        identity: BrokerIdentity,
+        link_settings: LinkSettings,
+        on_repair_needed: Callable[[PartitionLog], None],
     ) -> None:
         config, clock = process.config, process.clock
         self._process = process
         self._identity = identity
         self.logs = logs
-        logs.catalog.on_failure = process.storage.on_error
         metadata = AppliedMetadata(config.node_id)
         self.peers = peers = PeerTable(
             broker_id=config.node_id, clock=clock, image=lambda: metadata.image, timeouts=config.timeouts
@@ -78,6 +83,8 @@ class ReplicationParts:
             objects=process.objects,
             witnesses=self.witnesses,
             lease=peers.lease,
+            on_first_active=lambda: self._isr_updater.resume(),
+            on_repair_needed=on_repair_needed,
         )
         self.polling = Polling(
             peers=peers,
@@ -86,6 +93,7 @@ class ReplicationParts:
             controllers=process.controllers.all,
             own_file=process.configs.agreed.own_file,
             on_file=self._on_file,
+            periodic_due=process.views_due,
             is_out_of_descriptors=lambda: process.storage.has_descriptor_errors,
         )
         self._disk_watch = DiskWatch(
@@ -103,7 +111,7 @@ class ReplicationParts:
         followers.watch(self.failover)
         #: Called with each image, after the replicas have applied it.
         self.on_image: list[Callable[[MetadataImage], None]] = [self.failover.on_image]
-        self._isr_updater = self._build_leader_side()
+        self._isr_updater: IsrUpdater = self._build_leader_side()
 
     def tasks(self) -> Tasks:
         yield "group-commit", self._group_commit.run()

@@ -85,7 +85,9 @@ def _read_directory(disk: Disk) -> _Found:
 class LogDir:
     """Created by `open_log_dir`. Holds the directory lock until `close`."""
 
-    def __init__(self, disk: Disk, lock: File, meta: MetaProperties, found: _Found) -> None:
+    def __init__(
+        self, disk: Disk, lock: File, meta: MetaProperties, found: _Found, on_failure: Callable[[OSError], None]
+    ) -> None:
         self.disk = disk
         self.meta = meta
         self.logs: dict[TopicPartition, PartitionLog] = {}
@@ -102,7 +104,7 @@ class LogDir:
         self.has_damaged_journal = False
         #: For each imported log whose files disagree on its start offset, the offset that was not taken.
         self.other_starts: dict[TopicPartition, int] = {}
-        self.catalog = Catalog(disk, stored, extents)
+        self.catalog = Catalog(disk, stored, extents, on_failure)
         #: Directories of deleted partitions that have not been removed yet, each with the job that names it so.
         self._deleted: dict[str, Job[None] | None] = dict.fromkeys(filter(names.is_deleted_directory, found.names))
         #: Directories of stray logs, by partition number and topic id. Only the user removes them.
@@ -462,7 +464,9 @@ def _following_id(topic_id: Uuid, distance: int) -> Uuid:
     return Uuid(((int.from_bytes(topic_id) + distance) % (1 << 128)).to_bytes(16))
 
 
-def open_log_dir(disk: Disk, *, cluster_id: str, node_id: int, new_directory_id: Uuid) -> LogDir:
+def open_log_dir(
+    disk: Disk, *, cluster_id: str, node_id: int, new_directory_id: Uuid, on_catalog_failure: Callable[[OSError], None]
+) -> LogDir:
     """Lock and open the root directory of `disk`. An empty directory gets the id `new_directory_id`.
 
     The clean shutdown marker is read and durably deleted before anything relies on it. Raises WrongDirectory.
@@ -475,7 +479,7 @@ def open_log_dir(disk: Disk, *, cluster_id: str, node_id: int, new_directory_id:
         # An earlier process may have died between renaming or deleting a file and syncing the directory.
         disk.fsync_dir(names.ROOT)
         meta = claim_directory(disk, cluster_id, node_id, new_directory_id)
-        return LogDir(disk, lock, meta, _read_directory(disk))
+        return LogDir(disk, lock, meta, _read_directory(disk), on_catalog_failure)
     except BaseException:
         lock.close()
         raise

@@ -54,9 +54,9 @@ class IsrUpdater:
         self._controller = controller
         self._clock = clock
         self._has_work = asyncio.Event()
-        replicas.active_leaderships.on_first = self._resume
 
-    def _resume(self) -> None:
+    def resume(self) -> None:
+        """Call this before a leadership becomes the only active one."""
         self._replicas.active_leaderships.tick(self._clock.now_ms())
         self._has_work.set()
 

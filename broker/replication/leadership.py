@@ -60,13 +60,13 @@ class ActiveLeaderships:
 
     __slots__ = ("leaderships", "on_first", "ticked_ms")
 
-    def __init__(self) -> None:
+    def __init__(self, on_first: Callable[[], None]) -> None:
         #: An ordered set, by time of activation.
         self.leaderships: dict[Leadership, None] = {}
         #: The followers of all idle leaderships were caught up as of this time.
         self.ticked_ms = 0
         #: Called before a leadership is added to an empty set, which gets no ticks.
-        self.on_first: Callable[[], None] = lambda: None
+        self.on_first = on_first
 
     def tick(self, now_ms: int) -> None:
         self.ticked_ms = now_ms

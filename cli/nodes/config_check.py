@@ -11,6 +11,7 @@ from cluster.config.properties import BrokerProperties
 from cluster.config.store import URL_KEY
 from cluster.config.values import ConfigError
 from cluster.host.stores import open_bucket
+from cluster.metadata.image import MetadataImage
 from cluster.seams import StoreError
 from node.runtime.retention_note import retention_notes
 from node.runtime.serving import Settings, check_distinct, check_new_controller
@@ -53,7 +54,7 @@ def _certificate_problems(config: NodeConfig) -> list[str]:
     from cluster.net.tls_port import TlsPorts
     from node.runtime.node_auth import NodeAuth
 
-    sources = [source for role in _roles(config) for source in NodeAuth(config, role).sources()]
+    sources = [source for role in _roles(config) for source in NodeAuth(config, role, MetadataImage).sources()]
     ports = TlsPorts()
     for listener in tls_listeners:
         ports(listener)

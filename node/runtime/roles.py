@@ -35,6 +35,7 @@ from cluster.host.disk import HostDisk
 from cluster.host.rng import SystemRng
 from cluster.host.spawner import TaskSpawner
 from cluster.host.stores import open_bucket
+from cluster.metadata.image import MetadataImage
 from cluster.net import web
 from cluster.net.identity import CertificateExpiry
 from cluster.net.loop_net import LoopNet
@@ -117,12 +118,12 @@ def run_controller(config: NodeConfig, wrap_net: NetWrapper | None, channel: Cha
         # The broker writes its cluster id to the directory only after the cluster has been bootstrapped.
         data_owner = check_owner(HostDisk(config.log_dir), cluster_id=config.cluster_id, node_id=config.node_id)
         spawner = TaskSpawner(_fail_stop)
-        net, auth = _build_net("controller", config, spawner)
+        net, auth = _build_net("controller", config, spawner, lambda: server.image)
         disk = HostDisk(
             os.path.join(config.log_dir, CONTROLLER_DIRECTORY), is_private=True, log_dir=HostDisk(config.log_dir)
         )
         disk.sync_parents()
-        server = ControllerServer(
+        server: ControllerServer = ControllerServer(
             config=config,
             net=net if wrap_net is None else wrap_net(net),
             disk=disk,
@@ -132,7 +133,6 @@ def run_controller(config: NodeConfig, wrap_net: NetWrapper | None, channel: Cha
             is_new=data_owner is None,
             before_bootstrap=config.check_new_cluster,
         )
-        auth.image = lambda: server.image
         net.set_cluster(lambda: server.image.cluster_id)
         if data_owner is None and not config.is_broker:
             spawner.spawn(_claim_directory(config, server), "meta-properties")
@@ -162,7 +162,7 @@ def run_broker(
 
     def build(stalls: StallWatch, violations: Violations) -> Server:
         spawner = TaskSpawner(_fail_stop)
-        net, auth = _build_net("broker", config, spawner)
+        net, auth = _build_net("broker", config, spawner, lambda: server.image)
         disk = HostDisk(config.log_dir)
         disk.sync_parents()
         if not disk.can_write_back_ranges():
@@ -172,7 +172,7 @@ def run_broker(
         def expiries() -> list[CertificateExpiry]:
             return auth.expiries() + ([] if tls_ports is None else tls_ports.expiries())
 
-        server = BrokerServer(
+        server: BrokerServer = BrokerServer(
             config=config,
             net=net if wrap_net is None else wrap_net(net),
             disk=disk,
@@ -190,7 +190,6 @@ def run_broker(
             latencies=None if channel is None else RequestLatencies(time.perf_counter),
             bucket=_open_bucket(config),
         )
-        auth.image = lambda: server.image
         net.set_cluster(lambda: server.image.cluster_id)
         status = _status("broker", config, server, server.disk_watchdog, stalls, violations, expiries)
         if readiness_file := config.properties.string("blumfeld.readiness.file"):
@@ -273,8 +272,10 @@ async def _read_stores(stores: CertificateStores) -> None:
     await asyncio.to_thread(read_stores, stores)
 
 
-def _build_net(role: str, config: NodeConfig, spawner: TaskSpawner) -> tuple[LoopNet, NodeAuth]:
-    name, auth = f"{role}-{config.node_id}", NodeAuth(config, role)
+def _build_net(
+    role: str, config: NodeConfig, spawner: TaskSpawner, image: Callable[[], MetadataImage]
+) -> tuple[LoopNet, NodeAuth]:
+    name, auth = f"{role}-{config.node_id}", NodeAuth(config, role, image)
     for task_name, task in auth.tasks():
         spawner.spawn(task, task_name)
     new_net = partial(LoopNet, name, security=auth, uses_grpcio=config.uses_grpcio, timeouts=config.timeouts)
@@ -306,7 +307,7 @@ def _set_up_memory() -> None:
         mallopt(_M_MMAP_THRESHOLD, MALLOC_RETAINED_BYTES_MAX // 2)
 
 
-async def _serve(name: str, build: Callable[[], Server], on_up: Callable[[], None] = lambda: None) -> int:
+async def _serve(name: str, build: Callable[[], Server], on_up: Callable[[], None]) -> int:
     stop = asyncio.Event()
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop.set)
     # Ctrl-C and hangups reach the whole process group. Ignore them, as the supervisor stops the roles in order.

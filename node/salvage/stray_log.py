@@ -49,7 +49,8 @@ class StrayLog:
             for name in disk.listdir(directory)
             if (parsed := names.parse_segment_file(name)) and parsed[1] == names.LOG_SUFFIX
         }
-        catalog = Catalog(disk, Contents(0, {directory: self._entry}), {})
+        # The log is only read, so its entry need not be stored.
+        catalog = Catalog(disk, Contents(0, {directory: self._entry}), {}, lambda error: None)
         self._log = load_log(files, catalog, partition, self._entry, LogConfig(), is_clean=True)
         for segment in self._log.segments:
             for _ in locate_damage(segment, self._log.epochs):

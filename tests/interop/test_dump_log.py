@@ -10,7 +10,6 @@ import pytest
 
 from broker.log.append.validator import AppendOrigin
 from broker.log.config import LogConfig
-from broker.log.log_dir import open_log_dir
 from cluster.host.disk import HostDisk
 from cluster.ids import TopicPartition, Uuid
 from cluster.records.compression import CompressionType
@@ -19,6 +18,7 @@ from tests.e2e.harness import blumfeld
 from tests.interop.clients import CLIENTS
 from tests.interop.programs import run_main
 from tests.interop.runs import Target, Written, need
+from tests.unit.broker.unprotected import open_log_dir
 
 pytestmark = pytest.mark.release
 

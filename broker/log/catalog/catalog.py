@@ -25,7 +25,9 @@ RUNNING_MS_UNWRITTEN_MAX: Final = 600_000
 class Catalog:
     """`stored` is what the files of `extents` hold."""
 
-    def __init__(self, disk: Disk, stored: Contents, extents: Extents) -> None:
+    def __init__(self, disk: Disk, stored: Contents, extents: Extents, on_failure: Callable[[OSError], None]) -> None:
+        """`on_failure` is called when a write has failed. Its commits wait on, and the next `commit` tries again."""
+        self._on_failure = on_failure
         self._disk = disk
         #: The result of the last write that has completed.
         self.stored = stored
@@ -43,8 +45,6 @@ class Catalog:
         self._job: Job[Any] | None = None
         self._failure: OSError | None = None
         self._is_closed = False
-        #: Called when a write has failed. Its commits wait on, and the next `commit` tries again.
-        self.on_failure: Callable[[OSError], None] = lambda error: None
         #: Returns for how long brokers have run on this log directory. It stands still until `run_by`.
         self.running_ms: Callable[[], int] = lambda: stored.running_ms
         #: See `Contents`. It is written with the next edit.
@@ -144,7 +144,7 @@ class Catalog:
             if self._job is None:
                 self._write = None
                 if self._failure is not None:
-                    self.on_failure(self._failure)
+                    self._on_failure(self._failure)
             elif not self._job.done():
                 self._job.on_done(self._advance)
 

@@ -83,10 +83,9 @@ class LogRepair:
         self._has_cases = Wakeup()
         #: Totals since the process started.
         self.repaired_ranges = self.repaired_bytes = 0
-        replicas.on_repair_needed = self._note
         replicas.storage.on_damage.append(self.on_unreadable)
         for each in logs.logs.values():
-            self._note(each)
+            self.note(each)
 
     def tasks(self) -> Iterator[tuple[str, Coroutine[Any, Any, None]]]:
         """Yield each task with its name."""
@@ -102,7 +101,7 @@ class LogRepair:
             return
         segment = partition_log.segment_with(error.path)
         if segment is not None and _is_known(segment, error):
-            self._note(partition_log)
+            self.note(partition_log)
             return
         # Without a segment to read, the files of all segments are checked.
         suspects = self._suspects.setdefault(partition_log, {})
@@ -154,7 +153,7 @@ class LogRepair:
             while self._suspects:
                 partition_log = next(iter(self._suspects))
                 await self._reporting_errors(partition_log, self._inspect(partition_log))
-                self._note(partition_log)
+                self.note(partition_log)
                 self._has_cases.set()
                 await self._clock.sleep_ms(PAUSE_MS)
             for partition_log, case in self._cases.items():
@@ -176,7 +175,7 @@ class LogRepair:
             if segment in suspects:
                 await runner.run(locate_damage(segment, partition_log.epochs, suspects[segment]))
 
-    def _note(self, partition_log: PartitionLog) -> None:
+    def note(self, partition_log: PartitionLog) -> None:
         """Have a log repaired if it needs that, and log its new damage."""
         if not _needs_repair(partition_log):
             return

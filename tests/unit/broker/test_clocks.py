@@ -16,7 +16,7 @@ NOW = 1000 * DAY_MS
 def clock_with(own, others):
     """Return a clock at the true time NOW, given how far each machine's clock is off."""
     host = SimpleNamespace(now_ms=lambda: 7, wall_ms=lambda: NOW + own, sleep_ms="sleep", call_later_ms="call")
-    clock = AgreedClock(host)
+    clock = AgreedClock(host, Mock())
     if others:
         clock.set_origins([NOW + each - 7 for each in others])
     return clock
@@ -48,7 +48,6 @@ def test_the_bounds_contain_the_own_clock_and_the_median(own, others, earliest, 
 @pytest.mark.parametrize(("ahead_ms", "is_outvoted"), [(SKEW_MS_MAX, False), (SKEW_MS_MAX + 1, True)])
 def test_new_timestamps_follow_the_other_machines_only_beyond_a_minute(ahead_ms, is_outvoted):
     clock = clock_with(0, [ahead_ms, ahead_ms])
-    clock.on_outvoted = Mock()
     assert (clock.wall_ms(), clock.on_outvoted.called) == (NOW + ahead_ms * is_outvoted, is_outvoted)
     assert SKEW_MS_MAX == 60_000
 

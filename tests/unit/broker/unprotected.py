@@ -4,6 +4,7 @@ from functools import partial
 
 from broker.api.assembly import build_apis
 from broker.coordinator.groups.group import GroupContext
+from broker.log import log_dir
 from broker.log.journal.journal import Journal
 from broker.network.listener import ClientListener
 from broker.peer_state.lease import Lease
@@ -27,13 +28,22 @@ apis = partial(
 )
 
 
+def ignore(*_):
+    pass
+
+
+def open_log_dir(disk, **given):
+    return log_dir.open_log_dir(disk, **{"on_catalog_failure": ignore, **given})
+
+
 def partition(**given):
-    defaults = {"lease": Lease(), "full_disks": FullDisks(), "active_leaderships": ActiveLeaderships()}
-    return Partition(**{**defaults, "on_repair_needed": None, **given})
+    defaults = {"lease": Lease(), "full_disks": FullDisks(), "active_leaderships": ActiveLeaderships(ignore)}
+    return Partition(**{**defaults, "on_repair_needed": ignore, **given})
 
 
 def replica_manager(**given):
-    return ReplicaManager(**{"lease": Lease(), "witnesses": None, **given})
+    defaults = {"lease": Lease(), "witnesses": None, "on_first_active": ignore, "on_repair_needed": ignore}
+    return ReplicaManager(**{**defaults, **given})
 
 
 def group_commit(flusher, on_storage_error, **given):

@@ -11,7 +11,7 @@ from broker.log.config import LogConfig
 from broker.log.deletion import delete
 from broker.log.deletion.reasons import Diverged, Expired
 from broker.log.epochs import EpochEnd
-from broker.log.log_dir import LogDir, open_log_dir
+from broker.log.log_dir import LogDir
 from broker.log.opening.importer import read_topic_id
 from broker.log.opening.recovery import create_files, empty_log
 from broker.log.partition_log import PartitionLog
@@ -33,6 +33,7 @@ from cluster.records.record import (
     build_end_txn_marker,
     decode_records,
 )
+from tests.unit.broker.unprotected import ignore, open_log_dir
 
 PARTITION = TopicPartition("orders", 0)
 TOPIC_ID = Uuid(bytes(range(16)))
@@ -57,7 +58,7 @@ def load_all(directory, config):
 def create_log(files, partition, topic_id, config):
     """Return a new log that belongs to no `LogDir`."""
     create_files(files.disk, partition, topic_id)
-    return empty_log(files, Catalog(files.disk, NOTHING, {}), partition, topic_id, config)
+    return empty_log(files, Catalog(files.disk, NOTHING, {}, ignore), partition, topic_id, config)
 
 
 def write_catalog(directory):

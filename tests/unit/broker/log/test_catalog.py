@@ -26,6 +26,7 @@ from broker.log.catalog.entry import (
 from tests.fakes.virtual_loop import run
 from tests.sim.simulator.disk import Medium, SimDisk
 from tests.unit.broker.log.logs import TOPIC_ID
+from tests.unit.broker.unprotected import ignore
 
 SMALL = st.integers(0, 3)
 SEGMENTS = st.builds(
@@ -64,7 +65,7 @@ def test_edits_lead_to_the_last_state_and_changed_ones_to_no_invented_state(step
 def test_commits_that_wait_share_one_write():
     async def scene():
         medium = Medium(1)
-        catalog = Catalog(SimDisk(medium), NOTHING, {})
+        catalog = Catalog(SimDisk(medium), NOTHING, {}, ignore)
         for number in range(100):
             catalog.put(f"t-{number}", ENTRY)
             job = catalog.commit()
@@ -77,8 +78,8 @@ def test_commits_that_wait_share_one_write():
 def test_no_file_changes_while_the_catalog_cannot_be_written():
     async def scene():
         medium, done, failures = Medium(1), [], []
-        catalog = Catalog(SimDisk(medium), NOTHING, {})
-        catalog.on_failure, medium.health.full = failures.append, True
+        catalog = Catalog(SimDisk(medium), NOTHING, {}, failures.append)
+        medium.health.full = True
         catalog.put("t-0", ENTRY)
         job = catalog.commit(lambda: done.append(1))
         await asyncio.sleep(1)
@@ -94,7 +95,7 @@ def test_no_file_changes_while_the_catalog_cannot_be_written():
 def test_a_file_that_is_damaged_under_a_running_broker_is_written_again(name):
     async def scene():
         medium = Medium(1)
-        catalog = Catalog(SimDisk(medium), NOTHING, {})
+        catalog = Catalog(SimDisk(medium), NOTHING, {}, ignore)
         await catalog.commit().wait()
         medium.find(name).rot[12] = 1
         assert await catalog.scrub() == [name]

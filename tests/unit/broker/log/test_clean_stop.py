@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from broker.log.config import LogConfig
-from broker.log.log_dir import LogDir, open_log_dir
+from broker.log.log_dir import LogDir
 from cluster.host.disk import HostDisk, HostFile
 from cluster.ids import TopicPartition
 from tests.unit.broker.log.logs import (
@@ -24,6 +24,7 @@ from tests.unit.broker.log.logs import (
     read_values,
     write_catalog,
 )
+from tests.unit.broker.unprotected import open_log_dir
 
 
 class CountingDisk(HostDisk):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from broker.log.log_dir import LogDir, open_log_dir
+from broker.log.log_dir import LogDir
 from broker.log.partition_log import PartitionLog
 from cluster.records import batch
 from tests.sim.simulator.disk import Medium, SimDisk
@@ -20,6 +20,7 @@ from tests.unit.broker.log.logs import (
     read_values,
     write_catalog,
 )
+from tests.unit.broker.unprotected import open_log_dir
 
 
 def open_directory(medium: Medium) -> LogDir:

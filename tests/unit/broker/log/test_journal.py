@@ -27,7 +27,6 @@ from broker.log.journal.rounds import (
     parse_journal,
     render_round,
 )
-from broker.log.log_dir import open_log_dir
 from broker.log.syncs import SyncFailed
 from cluster.ids import TopicPartition, Uuid
 from cluster.records.batch import stamp
@@ -48,6 +47,7 @@ from tests.unit.broker.log.logs import (
     read_values,
     write_catalog,
 )
+from tests.unit.broker.unprotected import open_log_dir
 
 ID = Uuid(b"j" * 16)
 CONFIG = LogConfig(segment_bytes=12_000)

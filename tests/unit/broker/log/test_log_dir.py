@@ -9,7 +9,7 @@ import pytest
 
 from broker.log.config import LogConfig
 from broker.log.files import FileCache
-from broker.log.log_dir import LogDir, WrongDirectory, open_log_dir
+from broker.log.log_dir import LogDir, WrongDirectory
 from cluster.host.disk import HostDisk
 from cluster.ids import TopicPartition, Uuid
 from tests.sim.simulator.loop import ProcessExit
@@ -29,6 +29,7 @@ from tests.unit.broker.log.logs import (
     unavailable,
     write_catalog,
 )
+from tests.unit.broker.unprotected import open_log_dir
 
 OTHER_ID = Uuid(bytes(16 * [7]))
 

@@ -7,7 +7,7 @@ import random
 
 import pytest
 
-from broker.log.log_dir import LogDir, open_log_dir
+from broker.log.log_dir import LogDir
 from broker.log.partition_log import PartitionLog
 from cluster.records.batch import stamp
 from cluster.records.record import ControlType
@@ -27,6 +27,7 @@ from tests.unit.broker.log.logs import (
     records_of,
     write_catalog,
 )
+from tests.unit.broker.unprotected import open_log_dir
 
 STEPS = ["append"] * 5 + ["truncate", "flush", "kill", "full disk", "power cut"]
 

@@ -9,7 +9,7 @@ import pytest
 
 from broker.log.append.validator import AppendOrigin
 from broker.log.config import LogConfig
-from broker.log.log_dir import LogDir, open_log_dir
+from broker.log.log_dir import LogDir
 from broker.log.partition_log import PartitionLog
 from broker.log.producers.state import WINDOW
 from broker.log.storage.scan import LogCorrupt
@@ -36,6 +36,7 @@ from tests.unit.broker.log.logs import (
     unavailable,
     write_catalog,
 )
+from tests.unit.broker.unprotected import open_log_dir
 
 TINY = LogConfig(segment_bytes=300, index_interval_bytes=100)
 

@@ -3,7 +3,6 @@
 import pytest
 
 from broker.log.config import LogConfig
-from broker.log.log_dir import open_log_dir
 from cluster.ids import TopicPartition
 from cluster.seams import WouldBlock
 from tests.fakes.virtual_loop import run
@@ -11,6 +10,7 @@ from tests.sim.simulator.disk import Medium, SimDisk
 from tests.sim.simulator.loop import Process
 from tests.unit.broker.log.logs import CLUSTER, DIRECTORY_ID, TOPIC_ID, plain, write_catalog
 from tests.unit.broker.maintenance.rig import stamped
+from tests.unit.broker.unprotected import open_log_dir
 
 NAME = TopicPartition("t", 0)
 

@@ -6,7 +6,6 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from broker.agreement.witnesses import Witnesses
-from broker.log.log_dir import open_log_dir
 from broker.log.reserve import DiskReserve
 from broker.maintenance.log_maintenance import LogMaintenance
 from broker.quotas.backpressure import Backpressure
@@ -25,6 +24,7 @@ from tests.unit.broker import unprotected
 from tests.unit.broker.log.cleaner.compacted import final_state, keyed
 from tests.unit.broker.log.logs import NOW
 from tests.unit.broker.peer_state.rig import peer_table
+from tests.unit.broker.unprotected import open_log_dir
 from tests.unit.controller.fakes import Spawner
 
 SETTINGS = unprotected.UNFLUSHED | {

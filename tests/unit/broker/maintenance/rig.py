@@ -10,7 +10,6 @@ import pytest
 from broker.log.cleaner.cleaner import CompactionPass, dirty_part_of
 from broker.log.cleaner.offset_map import OffsetMap
 from broker.log.files import waiting
-from broker.log.log_dir import open_log_dir
 from broker.maintenance.repair.loop import LogRepair
 from broker.maintenance.repair.scrubber import Scrubber
 from broker.replication.applied_metadata import AppliedMetadata
@@ -29,6 +28,7 @@ from tests.unit.broker import unprotected
 from tests.unit.broker.api.rig import cluster_image, partition_image
 from tests.unit.broker.log.cleaner.compacted import carry_out
 from tests.unit.broker.log.logs import NOW, at, plain, read_bytes, records_of, write_catalog
+from tests.unit.broker.unprotected import open_log_dir
 from tests.unit.controller.fakes import Spawner
 
 NAME = TopicPartition("t", 0)
@@ -99,6 +99,7 @@ class Broker:
             followers=followers,
             group_commit=group_commit,
             storage=StorageHealth(clock, fail_stop=pytest.fail, exit_disk_full=pytest.fail),
+            on_repair_needed=lambda log: self.repair.note(log),
         )
         self.replicas.storage.on_full.append(pytest.fail)
         self.repair = LogRepair(

@@ -16,6 +16,7 @@ from cluster.config.properties import BrokerProperties
 from tests.fakes.clocks import LoopClock
 from tests.fakes.virtual_loop import run
 from tests.unit.broker.maintenance.maintained_broker import House
+from tests.unit.broker.unprotected import ignore
 
 NAMES = [f"orders-{number % 10}/{number // 10 * 5000}" for number in range(700)]
 HOUR_MS = 3_600_000
@@ -68,7 +69,7 @@ def test_files_that_were_due_before_a_restart_are_read_after_it(tmp_path, period
             task.cancel()
             await house.logs.catalog.commit().wait()
             stored, _ = parse(render_whole(house.logs.catalog.stored))
-            house.logs.catalog.scrubbed_until_ms = Catalog(house.logs.disk, stored, {}).scrubbed_until_ms
+            house.logs.catalog.scrubbed_until_ms = Catalog(house.logs.disk, stored, {}, ignore).scrubbed_until_ms
         assert scrubber.verified_bytes >= house.partition.log.size_bytes
 
     run(main, limit_s=7200)

@@ -6,7 +6,6 @@ from unittest.mock import Mock
 import pytest
 
 from broker.log.config import LogConfig
-from broker.log.log_dir import open_log_dir
 from broker.maintenance.write_behind import INTERVAL_MS, STEADY_BYTES, STEADY_MS, WriteBehind
 from broker.quotas.backpressure import Backpressure
 from broker.replication.flusher import WRITE_BACK_BYTES, Flusher
@@ -17,6 +16,7 @@ from tests.sim.simulator.disk import Medium, SimDisk
 from tests.sim.simulator.loop import Process
 from tests.unit.broker.log.logs import CLUSTER, DIRECTORY_ID, TOPIC_ID, plain
 from tests.unit.broker.maintenance.rig import stamped
+from tests.unit.broker.unprotected import open_log_dir
 
 MIB = 2**20
 

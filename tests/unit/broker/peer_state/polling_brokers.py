@@ -4,6 +4,7 @@ import asyncio
 
 from broker.peer_state.polling import Polling
 from cluster.seams import Refused, Unavailable
+from cluster.tasks.wakeup import Wakeup
 from tests.fakes.clocks import LoopClock
 from tests.unit.broker.peer_state.rig import image_of, peer_table
 
@@ -26,8 +27,10 @@ class Broker:
             controllers=dict,
             own_file={"id": str(broker_id)},
             on_file=self.files.__setitem__,
+            periodic_due=(periodic_due := Wakeup()),
             is_out_of_descriptors=lambda: self.fault == "out of descriptors",
         )
+        self.peers.clock.on_outvoted = periodic_due.set
         self.tasks = [asyncio.ensure_future(self.polling.run_quick_rounds())]
 
     def serve_call(self, method, handler):

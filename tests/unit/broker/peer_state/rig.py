@@ -7,6 +7,7 @@ from broker.peer_state.table import PeerTable
 from cluster.metadata.releases import CURRENT
 from cluster.timeouts import DEFAULT_TIMEOUTS
 from tests.unit.broker.api.rig import broker_image, cluster_image
+from tests.unit.broker.unprotected import ignore
 
 OVERDUE_MS, FENCING_MS = DEFAULT_TIMEOUTS.overdue_ms, DEFAULT_TIMEOUTS.fencing_ms
 
@@ -17,7 +18,7 @@ def image_of(*broker_ids, fenced=(), offset=10):
 
 
 def peer_table(clock, image=lambda: image_of(1, 2), broker_id=1, timeouts=DEFAULT_TIMEOUTS):
-    return PeerTable(broker_id=broker_id, clock=AgreedClock(clock), image=image, timeouts=timeouts)
+    return PeerTable(broker_id=broker_id, clock=AgreedClock(clock, ignore), image=image, timeouts=timeouts)
 
 
 def find_all_down(peers):

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from broker.log.log_dir import LogDir, open_log_dir
+from broker.log.log_dir import LogDir
 from broker.replication.applied_metadata import AppliedMetadata
 from broker.replication.flusher import Flusher
 from broker.replication.leader_session import SessionLimits
@@ -18,6 +18,7 @@ from cluster.metadata.records import PartitionRecord, TopicRecord
 from tests.fakes.clocks import LoopClock
 from tests.sim.simulator.net import SimNet
 from tests.unit.broker import unprotected
+from tests.unit.broker.unprotected import open_log_dir
 from tests.unit.controller.fakes import Spawner
 
 PARTITION = TopicPartition("t", 0)

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from broker.log.config import LogConfig
-from broker.log.log_dir import LogDir, open_log_dir
+from broker.log.log_dir import LogDir
 from broker.log.partition_log import PartitionLog
 from broker.log.syncs import SyncFailed
 from broker.replication.config import ReplicationConfig
@@ -20,6 +20,7 @@ from cluster.seams import Buffer
 from tests.fakes.virtual_loop import run
 from tests.unit.broker import unprotected
 from tests.unit.broker.replication.rig import TOPIC_ID, WALL_MS, image, records
+from tests.unit.broker.unprotected import open_log_dir
 
 PARTITION = TopicPartition("t", 0)
 

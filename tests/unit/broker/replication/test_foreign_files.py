@@ -8,7 +8,7 @@ from unittest.mock import Mock
 import pytest
 
 from broker.log.config import LogConfig
-from broker.log.log_dir import LogDir, open_log_dir
+from broker.log.log_dir import LogDir
 from cluster.host.disk import HostDisk
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import RemoveTopicRecord
@@ -16,6 +16,7 @@ from tests.fakes.virtual_loop import run
 from tests.unit.broker.log.logs import read_values, remove_catalog
 from tests.unit.broker.replication.managers import NEW, OLD, PARTITION, created, manager
 from tests.unit.broker.replication.rig import WALL_MS, records
+from tests.unit.broker.unprotected import open_log_dir
 
 TOPIC, HERE = created(OLD, 3)
 ELSEWHERE = replace(HERE, replicas=(2,), isr=(2,), leader=2)

@@ -119,10 +119,11 @@ def test_after_a_stall_the_followers_get_time_before_they_are_judged():
 
 def test_idle_leaderships_get_no_ticks_and_their_followers_count_as_caught_up():
     async def scene():
-        clock, active, sleeps = LoopClock(), ActiveLeaderships(), []
+        clock, active, sleeps = LoopClock(), ActiveLeaderships(lambda: updater.resume()), []
         sleep_ms = clock.sleep_ms
         clock.sleep_ms = lambda delay_ms: (sleeps.append(delay_ms), sleep_ms(delay_ms))[1]
-        task = asyncio.ensure_future(updater_of(SimpleNamespace(active_leaderships=active), None, clock).run_timers())
+        updater = updater_of(SimpleNamespace(active_leaderships=active), None, clock)
+        task = asyncio.ensure_future(updater.run_timers())
         await asyncio.sleep(20)
         assert not sleeps
         active.on_first()

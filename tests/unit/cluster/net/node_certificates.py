@@ -5,6 +5,7 @@ from pathlib import Path
 from cluster.config.node import node_config
 from cluster.config.properties import BrokerProperties
 from cluster.config.tls import CertificateStores, Store
+from cluster.metadata.image import MetadataImage
 from cluster.net.loop_net import LoopNet
 from node.runtime.node_auth import NodeAuth
 from testkit.local.certificate_authority import make_certificates
@@ -41,4 +42,4 @@ def tls_node(name: str, stores: CertificateStores, node_id: int | None = None) -
         "ssl.keystore.location": str(key_file(stores)),
         "ssl.truststore.location": str(trust_file(stores)),
     }
-    return LoopNet(name, security=NodeAuth(node_config(BrokerProperties.of(values)), role))
+    return LoopNet(name, security=NodeAuth(node_config(BrokerProperties.of(values)), role, MetadataImage))

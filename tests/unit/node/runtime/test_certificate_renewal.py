@@ -10,6 +10,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 from cli.nodes.config_check import check_settings
 from cluster.config.node import node_config
 from cluster.config.properties import BrokerProperties
+from cluster.metadata.image import MetadataImage
 from cluster.net.certificates import RenewableCertificates
 from cluster.net.identity import CertificateExpiry, most_urgent
 from cluster.net.tls_client import https_context
@@ -75,7 +76,7 @@ def in_use(source):
 @pytest.mark.parametrize("flaw", FLAWS)
 def test_a_renewal_that_nodes_would_refuse_is_not_loaded(node, role, flaw, caplog):
     arguments, cure, _ = FLAWS[flaw]
-    source = NodeAuth(node.config, role).inbound_certificates
+    source = NodeAuth(node.config, role, MetadataImage).inbound_certificates
     node.issue(**arguments)
     assert in_use(source) == node.first
     assert cure in caplog.text
@@ -87,7 +88,7 @@ def test_a_renewal_that_nodes_would_refuse_is_not_loaded(node, role, flaw, caplo
 @pytest.mark.parametrize("flaw", FLAWS)
 def test_ports_for_clients_take_what_clients_may_accept_unless_nodes_use_them_too(node, flaw):
     arguments, _, is_taken = FLAWS[flaw]
-    ports = TlsPorts(NodeAuth(node.config, "broker").inbound_certificates)
+    ports = TlsPorts(NodeAuth(node.config, "broker", MetadataImage).inbound_certificates)
     ports(node.config.inter_broker_listener, nodes=object())
     assert ports.sources() == []
     ports(node.config.inter_broker_listener)
@@ -112,7 +113,9 @@ def test_a_broker_that_only_other_nodes_trust_is_warned_of_and_still_gets_its_re
     errors, lines = node.check(**values)
     assert errors == []
     assert "add its CA to the trust store" in lines[-1]
-    source = NodeAuth(node_config(BrokerProperties.of(node.values | values)), "broker").inbound_certificates
+    source = NodeAuth(
+        node_config(BrokerProperties.of(node.values | values)), "broker", MetadataImage
+    ).inbound_certificates
     renewed = node.issue(Authority("own"))
     assert in_use(source) == renewed
 

@@ -43,13 +43,13 @@ def test_a_disk_failure_during_shutdown_is_logged_in_one_line(
     error: Exception, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.INFO)
-    assert asyncio.run(_serve("broker-1", lambda: Stopping(error))) == EXIT_FAIL_STOP
+    assert asyncio.run(_serve("broker-1", lambda: Stopping(error), lambda: None)) == EXIT_FAIL_STOP
     assert f"broker-1 stopped but could not flush all data: {error}" in caplog.messages
     assert all(record.exc_info is None for record in caplog.records)
 
 
 def test_a_clean_shutdown_exits_with_zero() -> None:
-    assert asyncio.run(_serve("broker-1", lambda: Stopping(None))) == 0
+    assert asyncio.run(_serve("broker-1", lambda: Stopping(None), lambda: None)) == 0
 
 
 FAILING_ROLE = """

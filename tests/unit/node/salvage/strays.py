@@ -1,12 +1,12 @@
 """Writes a log with transactions and deleted records, and sets it aside."""
 
 from broker.log.config import LogConfig
-from broker.log.log_dir import open_log_dir
 from cluster.host.disk import HostDisk
 from cluster.ids import TopicPartition, Uuid
 from cluster.records.batch import stamp
 from cluster.records.record import ControlType, EndTxnMarker, NewRecord, build_batch, build_end_txn_marker
 from node.salvage.recovery import reset_node
+from tests.unit.broker.unprotected import open_log_dir
 
 PARTITION = TopicPartition("orders", 0)
 TOPIC_ID = Uuid(b"t" * 16)

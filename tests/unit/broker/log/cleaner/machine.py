@@ -1,11 +1,12 @@
 """A compacted log on a disk that can lose power."""
 
-from broker.log.log_dir import LogDir, open_log_dir
+from broker.log.log_dir import LogDir
 from broker.log.partition_log import PartitionLog
 from tests.sim.simulator.disk import Medium, SimDisk
 from tests.sim.simulator.loop import Process, ProcessExit
 from tests.unit.broker.log.cleaner.compacted import config
 from tests.unit.broker.log.logs import CLUSTER, DIRECTORY_ID, PARTITION, load_all
+from tests.unit.broker.unprotected import open_log_dir
 
 
 class Machine:
