@@ -22,7 +22,7 @@ from tests.unit.broker.api.rig import Broker, cluster_image, partition_image
 from tests.unit.broker.replication.rig import content
 from tools.backup.backup import back_up
 from tools.backup.folder import Folder
-from tools.backup.log_restore import restore_log
+from tools.backup.restore import restore_log
 from tools.backup.survey import survey_backup
 from tools.copying.calls import BackupAdmin
 from tools.copying.progress import Progress
