@@ -32,6 +32,10 @@ class Contents:
         self.bad_keys: dict[bytes, DeserializationError] = {}
         #: They hide the older values that another partition may still deliver.
         self._tombstones: dict[Any, ConsumerRecord] = {}
+        #: The tombstones at the last call of `age_tombstones`.
+        self._old_tombstones: dict[Any, ConsumerRecord] = {}
+        #: By partition. No record has a lower offset.
+        self._log_starts: dict[int, int] = {}
         #: The last record of each key in each partition, until `finish_loading`.
         self._loaded: dict[int, dict[bytes | None, ConsumerRecord]] = {}
 
@@ -68,9 +72,24 @@ class Contents:
                 self.records[key] = record
                 self._tombstones.pop(key, None)
 
-    def forget_tombstones(self) -> None:
-        """Call it when all partitions are read to their ends."""
-        self._tombstones.clear()
+    def age_tombstones(self) -> None:
+        """Forget those that the last call has seen. No partition may have an unread record that is older."""
+        old = self._old_tombstones
+        self._tombstones = {key: record for key, record in self._tombstones.items() if old.get(key) is not record}
+        self._old_tombstones = self._tombstones.copy()
+
+    def remove_before(self, log_starts: Mapping[int, int]) -> None:
+        """Remove, in one step, the keys whose records retention or a deletion has removed from these partitions."""
+        moved = {each: start for each, start in log_starts.items() if start > self._log_starts.get(each, 0)}
+        if not moved:
+            return
+        self._log_starts |= moved
+
+        def remains(record: ConsumerRecord) -> bool:
+            return record.offset >= moved.get(record.partition, 0)
+
+        self.records = {key: record for key, record in self.records.items() if remains(record)}
+        self.bad_keys = {key: error for key, error in self.bad_keys.items() if remains(error.record)}
 
     def _decode_key(self, record: ConsumerRecord) -> Any:
         assert record.key is not None

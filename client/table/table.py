@@ -20,6 +20,7 @@ from client.network.retry import Backoff
 from client.offsets import LATEST, READ_UNCOMMITTED, list_offsets
 from client.serializers import AnyDeserializer, KeyT, ValueT
 from client.table.contents import Contents, TableView
+from client.table.freshness import OPEN_TRANSACTION_ADVICE, Freshness
 from client.wording import describe_exception
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
@@ -48,7 +49,8 @@ class Table(TableView[KeyT, ValueT]):
     """A compacted topic as a read-only mapping: `async with Table(settings, "prices") as prices`.
 
     It keeps the newest value of each key in memory, and follows the topic in the background, without a group. A
-    tombstone removes its key, and a record without a key is ignored. It never creates its topic.
+    tombstone removes its key, as does the deletion of the key's record. A record without a key is ignored. It never
+    creates its topic.
 
     Keys and values are bytes, unless a deserializer converts them. A str finds the key with its bytes. Each read calls
     the value's deserializer, and raises DeserializationError if the key's newest value cannot be decoded.
@@ -79,6 +81,7 @@ class Table(TableView[KeyT, ValueT]):
         self._opening = asyncio.Lock()
         #: None until the table is open.
         self._current: Contents | None = None
+        self._freshness: Freshness | None = None
         #: The metadata from which the assignment was made.
         self._assigned: TopicMetadata | None = None
         #: Why the contents are being loaded again, or None if they follow the topic.
@@ -120,13 +123,14 @@ class Table(TableView[KeyT, ValueT]):
     def trouble(self) -> KafkaError | None:
         """The reason why the table may differ from its topic, or None. Any thread may read it.
 
-        It is a broker that has not responded for about five seconds, a missing topic, a denial, a key that cannot be
-        decoded, or a reload, as after the topic was recreated. Meanwhile the table keeps its last values. A table that
-        is not open has trouble too.
+        It is a broker that has not responded for about five seconds, records that stay unread for that long, as behind
+        an open transaction, a missing topic, a denial, a key that cannot be decoded, or a reload, as after the topic
+        was recreated. Meanwhile the table keeps its last values. A table that is not open has trouble too.
         """
-        if self._current is None or self._consumer.is_stopped:
+        if self._current is None or self._freshness is None or self._consumer.is_stopped:
             return disconnected(self._topic, "the table is not open", "")
-        return self._outdated or self._consumer.trouble or next(iter(self._current.bad_keys.copy().values()), None)
+        staleness = self._outdated or self._consumer.trouble or self._freshness.trouble
+        return staleness or next(iter(self._current.bad_keys.copy().values()), None)
 
     @property
     def _contents(self) -> Contents:
@@ -154,11 +158,12 @@ class Table(TableView[KeyT, ValueT]):
                     deadline = cluster.deadline(timeout_ms)
                 elif not deadline.remaining_ms():
                     reason = f"the table has got no record for {deadline.timeout_ms} ms"
-                    advice = "look for an open transaction: blumfeld transaction list"
-                    raise consumer.trouble or timed_out(f"{self._topic}/{partition.partition}", reason, advice)
+                    subject = f"{self._topic}/{partition.partition}"
+                    raise consumer.trouble or timed_out(subject, reason, OPEN_TRANSACTION_ADVICE)
                 for each, records in polled.items():
                     contents.load(each.partition, records)
         contents.finish_loading()
+        self._freshness = Freshness(contents, cluster.config.metadata_max_age_ms, cluster.clock.now_ms())
         self._current, self._outdated = contents, None
         self._warn_of_bad_keys(contents)
 
@@ -201,8 +206,8 @@ class Table(TableView[KeyT, ValueT]):
         metadata = self._cluster.metadata.topics.get(self._topic)
         if metadata is not None and metadata is not self._assigned:
             self._assign(metadata)
-        if all(consumer.lag(partition) == 0 for partition in consumer.assignment):
-            contents.forget_tombstones()
+        assert self._freshness is not None
+        self._freshness.on_applied(consumer.reader.fetcher.statuses(), clock.now_ms())
         self._warn_of_bad_keys(contents)
 
     def _warn_of_bad_keys(self, contents: Contents) -> None:

@@ -1,4 +1,4 @@
-"""A table on real nodes: transactions, compaction, a failover, new partitions and a recreated topic."""
+"""A table on real nodes: transactions, compaction, a failover, new partitions, a cleared and a recreated topic."""
 
 import pytest
 
@@ -42,6 +42,14 @@ def test_a_table_equals_its_topic_after_each_change():
                 producer.send("prices", None, key="cake", partition=6)
                 producer.send("prices", "5", key="tea", partition=5)
             expect(tea="5")
+            cluster.clear("prices")
+            expect()
+            with sync.Producer(settings, transactional_id="open") as producer:
+                producer.begin()
+                producer.send_and_wait("prices", "aborted", key="jam")
+                write(jam="7")
+                wait_for(lambda: "open transaction" in str(table.trouble) or None, "the table's trouble", 50)
+            expect(jam="7")
             cluster.reset()
             admin.create_topic(NewTopic(name="prices", partitions=2))
             write(salt="6")

@@ -177,6 +177,67 @@ def test_a_recreated_topic_replaces_all_keys_at_once(partitions):
     run(scenario)
 
 
+def test_deleted_records_leave_a_running_table_as_they_leave_its_topic():
+    async def scenario(fake, logs):
+        write(logs[0], **{"1": "a", "x": "b", "2": "c"})
+        write(logs[1], **{"3": "d"})
+        async with Table(settings(fake), "prices", key_deserializer=int) as table:
+            logs[0].start = 2
+            await until(lambda: table == {2: b"c", 3: b"d"} and table.trouble is None)
+
+    run(scenario)
+
+
+def test_an_open_transaction_that_hides_records_is_trouble(monkeypatch):
+    async def scenario(fake, logs):
+        async with Table(settings(fake), "prices") as table:
+            logs[0].last_stable = 0
+            write(logs[0], tea="1")
+            await until(lambda: "open transaction" in str(table.trouble))
+            logs[0].last_stable = None
+            await until(lambda: table == {b"tea": b"1"} and table.trouble is None)
+
+    monkeypatch.setattr("client.table.freshness.GRACE_MS", 50)
+    run(scenario)
+
+
+@pytest.mark.long
+def test_a_tombstone_that_is_compacted_away_during_a_long_outage_removes_its_key(monkeypatch):
+    async def scenario(fake, logs):
+        write(log := logs[0], cake="1", tea="2")
+        async with Table(settings(fake), "prices") as table:
+            leader, log.leader = log.leader, -1
+            await until(lambda: table.trouble is not None)
+            write(log, tea=None, jam="3")
+            del log.batches[1:3]
+            log.leader = leader
+            await until(lambda: table == {b"cake": b"1", b"jam": b"3"} and table.trouble is None)
+
+    monkeypatch.setattr("client.network.outage.GRACE_MS", 600)
+    monkeypatch.setattr("client.table.freshness._BEHIND_MS_MAX", 500)
+    run(scenario)
+
+
+@pytest.mark.long
+def test_a_deleted_key_does_not_return_with_an_older_value_from_a_partition_that_was_offline(monkeypatch):
+    async def scenario(fake, logs):
+        write(logs[0], 1000, tea="1")
+        async with Table(settings(fake), "prices") as table:
+            write(logs[1], ready="")
+            await until(lambda: "ready" in table)
+            leader, logs[1].leader = logs[1].leader, -1
+            write(logs[1], 2000, tea="2", jam="3")
+            write(logs[0], 3000, tea=None)
+            await until(lambda: "tea" not in table and table.trouble is not None)
+            logs[1].leader = leader
+            await until(lambda: "jam" in table)
+            assert "tea" not in table
+
+    monkeypatch.setattr("client.network.outage.GRACE_MS", 500)
+    monkeypatch.setattr("client.table.freshness.GRACE_MS", 20)
+    run(scenario)
+
+
 @given(st.lists(st.tuples(st.integers(0, 2), st.sampled_from([b"a", b"b"]), st.sampled_from([None, b"", b"1", b"2"]))))
 def test_loading_and_following_agree_in_whatever_order_the_partitions_arrive(writes):
     records = [
@@ -190,6 +251,14 @@ def test_loading_and_following_agree_in_whatever_order_the_partitions_arrive(wri
         followed.apply(own)
     loaded.finish_loading()
     assert loaded.records == followed.records == {key: each for key, each in newest.items() if each.value is not None}
+
+
+def test_a_tombstone_is_forgotten_at_the_second_aging():
+    contents = Contents(RecordDecoder(None, None, ""), decodes_keys=False)
+    for offset, key in enumerate([b"a", b"b", b"b"]):
+        contents.apply([ConsumerRecord("prices", 0, offset, 0, TimestampType.CREATE_TIME, key, None, (), 0)])
+        contents.age_tombstones()
+        assert list(contents._tombstones) == [key]
 
 
 def test_the_blocking_table_is_open_at_once_and_loads_again_in_a_forked_child(fake):
