@@ -4,9 +4,9 @@
     python bench/commands.py --bootstrap 127.0.0.1:9092     measure on a running cluster
     python bench/commands.py --pick start --old PYTHON      compare the start of commands with another checkout's
 
-A line has a UUID as its key and about 115 B of JSON, and a topic has 6 partitions. The CSV file has the same fields.
-Its peer is `blumfeld produce` with the lines, as kcat reads no CSV. A command's time includes its start, and all its
-threads. Ours and the peer take turns, in alternating order.
+A line has a UUID as its key and about 115 B of JSON, and a topic has 3 partitions, or 6 for `consume`. The CSV
+file has the same fields. Its peer is `blumfeld produce` with the lines, as kcat reads no CSV. A command's time includes
+its start, and all its threads. Ours and the peer take turns, in alternating order.
 """
 
 import argparse
@@ -32,7 +32,8 @@ from local import BLUMFELD, given_or_one_node
 from turns import in_turn
 
 PORT = 22440
-PARTITIONS = 6
+PARTITIONS = 3
+READ_PARTITIONS = 6
 CITIES = ("Prague", "Oslo", "São Paulo", "Kraków", "Lyon", "Manchester")
 #: A name, and the functions that return our CPU time and the peer's.
 Row = tuple[str, Callable[[], float], Callable[[], float]]
@@ -80,7 +81,7 @@ def command_rows(bootstrap: str, count: int) -> Iterator[Row]:
             yield "produce", piped, peer
             yield "produce --file", from_file, peer
             yield "produce --file CSV", from_csv, from_file
-        with fresh_topic(bootstrap, PARTITIONS) as topic:
+        with fresh_topic(bootstrap, READ_PARTITIONS) as topic:
             kcat("-P", "-t", topic, "-K|", source=lines)()
             read, peer_read = ("consume", topic, "--from", "beginning", "-e"), ("-C", "-t", topic, "-e")
             keyed = "-f", r"%k|%s\n"
@@ -90,7 +91,7 @@ def command_rows(bootstrap: str, count: int) -> Iterator[Row]:
 
 
 def start_rows(old: str, bootstrap: str, _size: int) -> Iterator[Row]:
-    with fresh_topic(bootstrap, PARTITIONS) as topic, tempfile.NamedTemporaryFile() as line:
+    with fresh_topic(bootstrap, READ_PARTITIONS) as topic, tempfile.NamedTemporaryFile() as line:
         Path(line.name).write_text("x\n")
         for words in (
             ("produce", topic, "-q"),
