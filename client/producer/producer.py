@@ -33,9 +33,7 @@ from client.producer.intake import Partitioner as Partitioner
 from client.producer.intake import check_still_open
 from client.producer.open_batches import append_to_open
 from client.producer.sender import INTERRUPTED_FLUSH_MS
-from client.producer.transactions import (
-    Phase,
-)
+from client.producer.transactions import Phase
 from client.producer.writer import Writer
 from client.serializers import SentKeyT, SentValueT, Serializers
 from client.signals import is_interrupt
