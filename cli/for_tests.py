@@ -7,20 +7,22 @@ from typing import Final
 
 from cli.failures import CommandFailed
 from cli.terminal import echo
+from client.admin.admin import Admin
 from client.schemas.registry import SchemaRegistryError
 from cluster.diagnostics.printable import one_line
+from tools.changes.topics import clear_topic, topic_as_seen
 from tools.registry_target import RegistryTarget
 from tools.target import Target
 from tools.test_support import groups
 from tools.test_support.reset import reset
-from tools.test_support.topics import TopicAdmin
+from tools.test_support.topics import compact_topic
 
 _WAIT_MS: Final = 30_000
 
 
 @asynccontextmanager
-async def _connected(target: Target) -> AsyncIterator[TopicAdmin]:
-    async with TopicAdmin(target.config()) as admin:
+async def _connected(target: Target) -> AsyncIterator[Admin]:
+    async with Admin(target.config()) as admin:
         await admin.open(target.timeout_ms)
         try:
             yield admin
@@ -48,15 +50,15 @@ async def evict(target: Target, group: str, members: Sequence[str]) -> None:
 async def clear(target: Target, topics: Sequence[str]) -> None:
     async with _connected(target) as admin:
         for topic in topics:
-            await admin.topic_as_seen(topic)
+            await topic_as_seen(admin, topic)
         for topic in topics:
-            await admin.clear(topic)
+            await clear_topic(admin, topic)
             echo(f"cleared {topic}")
 
 
 async def compact(target: Target, topic: str) -> None:
     async with _connected(target) as admin:
-        await admin.compact(topic, target.timeout_or(_WAIT_MS))
+        await compact_topic(admin, topic, target.timeout_or(_WAIT_MS))
     echo(f"compacted {topic}")
 
 

@@ -31,6 +31,7 @@ from client.admin.signatures import check_arguments, check_fields
 from client.admin.transactions import TransactionAdmin
 from client.admin.users import UserAdmin
 from client.errors import ClientError, failure
+from client.network.client import Cluster
 from client.network.connection import Connection
 from client.network.leader_requests import LeaderEpochs, ask_leaders
 from client.network.metadata import TopicMetadata, topic_metadata
@@ -382,31 +383,32 @@ class Admin(
         self, before: Mapping[TopicPartition, int], *, timeout_ms: int | None = None
     ) -> dict[TopicPartition, int | KafkaError]:
         """Delete the records below each offset (all records for HIGH_WATERMARK). Return the new log start offsets."""
-        return await self._delete_before(before, self._cluster.deadline(timeout_ms))
+        return await delete_before(self._cluster, before, self._cluster.deadline(timeout_ms))
 
-    async def _delete_before(
-        self, before: Mapping[TopicPartition, int], deadline: Deadline, *, even_if_compacted: bool = False
-    ) -> dict[TopicPartition, int | KafkaError]:
-        def deletion(topic: str, number: int) -> DeleteRecordsPartition:
-            offset = before[TopicPartition(topic, number)]
-            return DeleteRecordsPartition(partition_index=number, offset=offset, even_if_compacted=even_if_compacted)
 
-        async def ask(connection: Connection, epochs: LeaderEpochs) -> dict[TopicPartition, int | KafkaError]:
-            request = DeleteRecordsRequest(
-                topics=[
-                    DeleteRecordsTopic(name=topic, partitions=[deletion(topic, number) for number in numbers])
-                    for topic, numbers in epochs.items()
-                ],
-                timeout_ms=self._cluster.broker_timeout_ms(deadline),
-            )
-            response = await self._cluster.request(connection, request, deadline)
-            return {
-                TopicPartition(topic.name, item.partition_index): _deletion_result(topic.name, item)
-                for topic in response.topics
-                for item in topic.partitions
-            }
+async def delete_before(
+    cluster: Cluster, before: Mapping[TopicPartition, int], deadline: Deadline, *, even_if_compacted: bool = False
+) -> dict[TopicPartition, int | KafkaError]:
+    def deletion(topic: str, number: int) -> DeleteRecordsPartition:
+        offset = before[TopicPartition(topic, number)]
+        return DeleteRecordsPartition(partition_index=number, offset=offset, even_if_compacted=even_if_compacted)
 
-        return await ask_leaders(self._cluster, before, ask, deadline, TRANSIENT)
+    async def ask(connection: Connection, epochs: LeaderEpochs) -> dict[TopicPartition, int | KafkaError]:
+        request = DeleteRecordsRequest(
+            topics=[
+                DeleteRecordsTopic(name=topic, partitions=[deletion(topic, number) for number in numbers])
+                for topic, numbers in epochs.items()
+            ],
+            timeout_ms=cluster.broker_timeout_ms(deadline),
+        )
+        response = await cluster.request(connection, request, deadline)
+        return {
+            TopicPartition(topic.name, item.partition_index): _deletion_result(topic.name, item)
+            for topic in response.topics
+            for item in topic.partitions
+        }
+
+    return await ask_leaders(cluster, before, ask, deadline, TRANSIENT)
 
 
 def _deletion_result(topic: str, item: DeleteRecordsPartitionResult) -> int | KafkaError:

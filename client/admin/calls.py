@@ -49,9 +49,6 @@ class AdminCalls:
     async def _call_controller(self, request: Request[ResponseT], deadline: Deadline) -> ResponseT:
         return await self._cluster.request(await self._cluster.controller_connection(deadline), request, deadline)
 
-    async def _call(self, node_id: int | None, request: Request[ResponseT], deadline: Deadline) -> ResponseT:
-        return await self._cluster.request(node_id, request, deadline)
-
     async def _call_coordinator(
         self, coordinator: CoordinatorAddress, request: Request[ResponseT], deadline: Deadline
     ) -> ResponseT:

@@ -9,6 +9,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, TypeVar
 
+from client.admin.admin import Admin
 from client.security.settings import canonical_name
 from cluster.errors import KafkaError
 from cluster.ids import Endpoint
@@ -24,7 +25,7 @@ from testkit.temporary.listeners import MUTUAL_TLS_PORT_OFFSET
 from testkit.temporary.users import Secret, User
 from tools.security.acl_rules import RuleError
 from tools.target import Target
-from tools.test_support.users import Grant, Permissions, UserAdmin, check_user_name
+from tools.test_support.users import Grant, Permissions, add_user, check_user_name, read_grants, remove_grants
 from tools.waiting import run_in_thread
 
 if TYPE_CHECKING:
@@ -61,10 +62,10 @@ class SecuredCluster:
             raise ClusterError(str(error)) from None
         password = Secret(secrets.token_urlsafe(PASSWORD_BYTES))
 
-        async def add(admin: UserAdmin, brokers: list[Endpoint]) -> None:
-            if any(not isinstance(each, Acl) and each[0] == name for each in await admin.grants(brokers)):
+        async def add(admin: Admin, brokers: list[Endpoint]) -> None:
+            if any(not isinstance(each, Acl) and each[0] == name for each in await read_grants(admin, brokers)):
                 raise ClusterError(f"the user {name} exists already -> choose another name")
-            await admin.add_user(name, password, entries, brokers, _TIMEOUT_MS)
+            await add_user(admin, name, password, entries, brokers, _TIMEOUT_MS)
 
         self._call(add)
         return self._user(name, password, mutual_tls=mutual_tls)
@@ -94,7 +95,7 @@ class SecuredCluster:
     def known_grants(self, timeout_ms: int = _TIMEOUT_MS) -> set[Grant]:
         """Return the credentials and ACLs that the brokers know, or none if the brokers do not respond."""
         try:
-            return self._call(UserAdmin.grants, timeout_ms)
+            return self._call(read_grants, timeout_ms)
         except ClusterError:
             return set()
 
@@ -112,9 +113,9 @@ class SecuredCluster:
     def remove_grants(self, among: set[Grant] | None = None) -> None:
         """Delete the users and ACLs, by default all, except the administrator and those that are kept."""
 
-        async def remove(admin: UserAdmin, brokers: list[Endpoint]) -> None:
-            grants = await admin.grants(brokers) if among is None else among
-            await admin.remove(grants.difference(*self._kept.values()), brokers, _TIMEOUT_MS)
+        async def remove(admin: Admin, brokers: list[Endpoint]) -> None:
+            grants = await read_grants(admin, brokers) if among is None else among
+            await remove_grants(admin, grants.difference(*self._kept.values()), brokers, _TIMEOUT_MS)
 
         self._call(remove)
 
@@ -142,12 +143,12 @@ class SecuredCluster:
         servers = ",".join(map(str, brokers))
         return Target(bootstrap_servers=servers, timeout_ms=timeout_ms, settings=self.login)
 
-    def _call(self, work: Callable[[UserAdmin, list[Endpoint]], Awaitable[T]], timeout_ms: int = _TIMEOUT_MS) -> T:
+    def _call(self, work: Callable[[Admin, list[Endpoint]], Awaitable[T]], timeout_ms: int = _TIMEOUT_MS) -> T:
         if not (brokers := self._brokers()):
             raise ClusterError("all nodes are down, paused or cut off: heal() first")
 
         async def connected() -> T:
-            async with UserAdmin(self._target(brokers, timeout_ms).config()) as admin:
+            async with Admin(self._target(brokers, timeout_ms).config()) as admin:
                 return await work(admin, brokers)
 
         try:

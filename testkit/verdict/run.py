@@ -11,6 +11,7 @@ from dataclasses import replace
 from functools import partial
 from typing import IO, Final
 
+from client.admin.admin import Admin
 from client.network.problem_log import log as client_log
 from client.wording import count
 from cluster.errors import KafkaError
@@ -35,7 +36,6 @@ from testkit.verdict.fault_table import (
 from testkit.verdict.fields import CHECK, VALUE
 from testkit.verdict.findings import Finding, NotStarted, Undecided, Verdict
 from testkit.verdict.judge import compare, conclude
-from testkit.verdict.members import GroupAdmin
 from testkit.verdict.outcome import Failure, finish, run_again, take_reference
 from testkit.verdict.plan import Plan
 from testkit.verdict.reference import Reference, without_changing_fields
@@ -98,7 +98,7 @@ async def _run(
         if signal.getsignal(number) is not signal.SIG_IGN:
             asyncio.get_running_loop().add_signal_handler(number, task.cancel)
     target = Target(bootstrap_servers=cluster.local.bootstrap_servers, timeout_ms=plan.timeout_ms, settings={})
-    async with aclosing(Proxy()) as proxy, aclosing(SinkRelay()) as relay, GroupAdmin(target.config()) as admin:
+    async with aclosing(Proxy()) as proxy, aclosing(SinkRelay()) as relay, Admin(target.config()) as admin:
         if plan.port is not None:
             await proxy.port_for(cluster.local.nodes[0].port, socket.create_server((HOST, plan.port)))
         servers = ",".join([f"{HOST}:{await proxy.port_for(node.port)}" for node in cluster.local.nodes])

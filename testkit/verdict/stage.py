@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import IO, Final
 
 from client import Consumer, ConsumerRecord, NewTopic, SchemaRegistry, TimestampType
+from client.admin.admin import Admin
 from client.producer.partitioner import partition_for_key
 from cluster.ids import TopicPartition
 from testkit.proxy.relay import Proxy
@@ -22,11 +23,12 @@ from testkit.temporary.cluster_handle import ClusterHandle, variables_for
 from testkit.verdict.decoding import OutputDecoder
 from testkit.verdict.fields import Output
 from testkit.verdict.findings import Undecided
-from testkit.verdict.members import GroupAdmin
+from testkit.verdict.members import evict_all
 from testkit.verdict.plan import Plan
 from testkit.verdict.program import Program
 from tools.target import Target
 from tools.test_support.reset import reset
+from tools.test_support.topics import end_offsets
 from tools.waiting import wait_until
 
 #: The state topics of Kafka Streams, Faust and Quix Streams, and the cluster's own topics.
@@ -57,7 +59,7 @@ class Stage:
     plan: Plan
     cluster: ClusterHandle
     target: Target
-    admin: GroupAdmin
+    admin: Admin
     proxy: Proxy
     proxy_servers: str
     #: Receives what the program and the commands print in the current scenario.
@@ -122,7 +124,7 @@ class Stage:
                 produce += ["--format", _FORMATS.get(file.suffix.lower(), "lines")]
             if (await self.run([*produce, *self.plan.input_options]))[0]:
                 raise BadInput(f"{file} cannot be loaded: {' '.join(self.log_tail()[-2:])}")
-            ends = await self.admin.end_offsets(topic)
+            ends = await self.end_offsets(topic)
             if not RECORDS_MIN <= (size := sum(ends.values())) <= _RECORDS_MAX:
                 raise BadInput(f"an input needs {RECORDS_MIN} to {_RECORDS_MAX:,} records, and {file} has {size:,}")
             records = await self.read([topic])
@@ -130,6 +132,12 @@ class Stage:
                 partition = at % len(ends) if each.key is None else partition_for_key(each.key, len(ends))
                 placed.append((at / size, each._replace(partition=partition)))
         self.records = [record for _, record in sorted(placed, key=lambda each: each[0])]
+
+    async def end_offsets(self, topic: str) -> dict[TopicPartition, int]:
+        return await end_offsets(self.admin, topic)
+
+    async def evict_all(self, groups: Collection[str]) -> int:
+        return await evict_all(self.admin, groups)
 
     async def reset(self) -> None:
         """Return to empty topics, no groups and no state."""
@@ -145,7 +153,7 @@ class Stage:
 
         async def look_up() -> None:
             for name in names:
-                await self.admin.end_offsets(name)
+                await self.end_offsets(name)
 
         await wait_until(look_up, self.plan.timeout_ms)
         if self.plan.reset and (code := (await self.run(["sh", "-c", self.plan.reset]))[0]):
@@ -182,7 +190,7 @@ class Stage:
             records.clear()
             ends: dict[TopicPartition, int] = {}
             for topic in topics:
-                ends |= await self.admin.end_offsets(topic)
+                ends |= await self.end_offsets(topic)
             async with Consumer(config) as consumer:
                 consumer.assign(list(ends))
                 ends = ends if is_final else await consumer.end_offsets(list(ends))

@@ -24,7 +24,6 @@ from tools.registry_target import RegistryTarget
 from tools.reports.errors import describe_error
 from tools.search.decoding import RecordDecoding
 from tools.security.logins import user_name_of
-from tools.test_support.topics import TopicAdmin
 
 T = TypeVar("T")
 
@@ -90,10 +89,6 @@ class Session:
     @property
     def sasl_mechanism(self) -> str:
         return self._cluster.config.sasl_mechanism
-
-    @property
-    def topic_admin(self) -> TopicAdmin:
-        return TopicAdmin(cluster=self._cluster)
 
     @property
     def user_name(self) -> str | None:

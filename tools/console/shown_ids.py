@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from tools.changes.errors import PreviewOutdated
+from tools.changes.topics import topic_as_seen
 from tools.console.session import Session
 from tools.http.arguments import Arguments
 
@@ -25,4 +26,4 @@ async def check_shown_ids(session: Session, path: str, arguments: Arguments, hea
         raise PreviewOutdated("this page shows another cluster than the console has now -> load the page again")
     if arguments.has("topic_id"):
         name = arguments.text("name" if path.startswith("topic/") else "topic")
-        await session.topic_admin.topic_as_seen(name, arguments.text("topic_id"))
+        await topic_as_seen(session.admin, name, arguments.text("topic_id"))

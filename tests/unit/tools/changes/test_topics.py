@@ -4,13 +4,14 @@ import asyncio
 
 import pytest
 
+from client.admin.admin import Admin
 from cluster.config.values import ConfigError
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
 from cluster.wire.messages.topics import DELETE_RECORDS
 from tests.unit.client.fake_cluster import FakeCluster
 from tools.changes.state_topics import STATE_TOPICS, check_cleanup
-from tools.changes.topics import TopicChanges
+from tools.changes.topics import clear_topic
 
 
 @pytest.mark.parametrize("topic", STATE_TOPICS)
@@ -30,24 +31,25 @@ def test_nothing_is_emptied_while_a_partition_has_no_leader():
     async def main():
         async with FakeCluster(1) as fake:
             fake.add_topic("t", 2).logs[1].leader = -1
-            async with TopicChanges(bootstrap_servers=fake.bootstrap_servers, default_api_timeout_ms=1000) as admin:
+            async with Admin(bootstrap_servers=fake.bootstrap_servers, default_api_timeout_ms=1000) as admin:
                 with pytest.raises(KafkaError, match="no record was deleted"):
-                    await admin.clear("t")
+                    await clear_topic(admin, "t")
             assert not fake.requests_of(DELETE_RECORDS)
 
     asyncio.run(main())
 
 
-def test_an_error_names_the_partitions_that_were_emptied():
-    class LosingALeader(TopicChanges):
-        async def _delete_before(self, before, deadline, *, even_if_compacted=False):
-            lost = {TopicPartition("t", 1): KafkaError(ErrorCode.LEADER_NOT_AVAILABLE, "no leader")}
-            return dict.fromkeys(before, 30) | lost
+def test_an_error_names_the_partitions_that_were_emptied(monkeypatch):
+    async def losing_a_leader(cluster, before, deadline, *, even_if_compacted):
+        lost = {TopicPartition("t", 1): KafkaError(ErrorCode.LEADER_NOT_AVAILABLE, "no leader")}
+        return dict.fromkeys(before, 30) | lost
+
+    monkeypatch.setattr("tools.changes.topics.delete_before", losing_a_leader)
 
     async def main():
-        async with FakeCluster(1) as fake, LosingALeader(bootstrap_servers=fake.bootstrap_servers) as admin:
+        async with FakeCluster(1) as fake, Admin(bootstrap_servers=fake.bootstrap_servers) as admin:
             fake.add_topic("t", 3)
             with pytest.raises(KafkaError, match=r"only partitions 0, ?2 became empty"):
-                await admin.clear("t")
+                await clear_topic(admin, "t")
 
     asyncio.run(main())

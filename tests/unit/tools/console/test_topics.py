@@ -10,7 +10,6 @@ from cluster.errors import ErrorCode, KafkaError
 from cluster.wire.messages.cluster_admin import ALTER_PARTITION_REASSIGNMENTS
 from cluster.wire.messages.list_offsets import LIST_OFFSETS
 from tests.unit.client.fake_cluster import FakeCluster, answer_list_offsets
-from tools.changes.topics import TopicChanges
 from tools.console import topics
 from tools.console.topics import activity, list_topics, reassign
 from tools.http.arguments import Arguments, BadRequest
@@ -26,9 +25,9 @@ def test_a_cluster_that_was_never_reached_gives_its_error_and_not_an_empty_list(
 
 def test_a_partition_moves_only_to_as_many_brokers_in_service():
     async def main():
-        async with FakeCluster(3) as fake, TopicChanges({"bootstrap.servers": fake.bootstrap_servers}) as admin:
+        async with FakeCluster(3) as fake, Admin({"bootstrap.servers": fake.bootstrap_servers}) as admin:
             fake.add_topic("orders", 2, rf=2)
-            session = SimpleNamespace(admin=admin, topic_admin=admin, monitor=SimpleNamespace(hurry=lambda: None))
+            session = SimpleNamespace(admin=admin, monitor=SimpleNamespace(hurry=lambda: None))
 
             async def move(brokers):
                 await reassign(session, Arguments({"name": "orders", "partition": "1", "brokers": brokers}))
