@@ -87,8 +87,9 @@ class ReadyRecords:
         return decoded
 
     def _on_returned(self, records: Sequence[ConsumerRecord[Any, Any]]) -> None:
-        for partition in first_offsets(records) if self._stops else ():
-            self._stops.pop(partition, None)
+        if self._stops:
+            for partition in first_offsets(records):
+                self._stops.pop(partition, None)
 
     def _on_failed(self, first: ConsumerRecord, error: BaseException) -> None:
         if (stop := self._stops.get(first[:2])) is None or stop[0] != first.offset:

@@ -150,8 +150,9 @@ class BatchScheduler(Scheduler):
     def finish(self, job: Job, *, is_done: bool) -> None:
         assert isinstance(job, Batch)
         del self.running[job]
-        for part in job.parts if is_done else ():
-            self._acknowledge(part)
+        if is_done:
+            for part in job.parts:
+                self._acknowledge(part)
         self._run_next(self._end(job), self._batching.max_records)
 
     def _end(self, batch: Job) -> list[Part]:

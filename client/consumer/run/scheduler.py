@@ -247,7 +247,9 @@ class Scheduler(ABC):
             self._partition_bytes[partition] = rest_bytes
         else:
             del self._partition_bytes[partition]
-        for limit in (partition, None) if self._refused else ():
+        if not self._refused:
+            return
+        for limit in (partition, None):
             if limit in self._refused and not self._is_full(limit):
                 self._refused.remove(limit)
                 self.has_new_room = True
