@@ -37,39 +37,45 @@ def relay() -> None:
     with Producer(settings.producer, value_serializer=serializers, enable_tracing=True) as producer:
         while not stopped.is_set():
             try:
-                if not send_due_rows(producer):
-                    stopped.wait(0.1)
-            except (OperationalError, InterfaceError, KafkaError, SchemaRegistryError) as error:
+                pause_s = send_due_rows(producer)
+            except (OperationalError, InterfaceError) as error:
                 log.warning("the relay will try again: %s", error)
                 connection.close()
-                stopped.wait(1)
+                pause_s = 1
+            stopped.wait(pause_s)
 
 
 @transaction.atomic
-def send_due_rows(producer: Producer) -> int:
-    """A row is deleted only after its record is acknowledged. After a crash in between, it is sent again."""
+def send_due_rows(producer: Producer) -> float:
+    """Return the seconds until the next call. After a crash, rows that were sent but not deleted are sent again."""
     # A second relay waits for these locks. With SKIP LOCKED, it would pass the earlier rows of a key.
     due = Outbox.objects.select_for_update().filter(error="", not_before__lte=Now()).order_by("id")[:500]
     # Only the oldest row of each key is sent, so that no row passes one whose send fails.
     oldest = {(row.topic, row.key): row for row in reversed(list(due))}
     sends = {}
+    waiting_topics: dict[str, BaseException] = {}
     for row in oldest.values():
         try:
-            value = None if row.value is None else MODELS[row.topic].model_validate(row.value)
-            sends[row] = producer.send(row.topic, value, key=row.key, headers=row.headers)
-        except (KeyError, TypeError, ValueError, KafkaError) as error:
-            set_aside_or_raise(row, error)
-    errors = {row: send.exception() for row, send in sends.items()}
-    for row, error in errors.items():
-        if error is not None:
-            set_aside_or_raise(row, error)
-    Outbox.objects.filter(id__in=[row.id for row, error in errors.items() if error is None]).delete()
-    return len(oldest)
+            if row.topic not in waiting_topics:
+                value = None if row.value is None else MODELS[row.topic].model_validate(row.value)
+                sends[row] = producer.send(row.topic, value, key=row.key, headers=row.headers)
+        except (KeyError, TypeError, ValueError, KafkaError, SchemaRegistryError) as error:
+            on_failure(row, error, waiting_topics)
+    # A failure must not end the transaction, or each attempt would repeat the rows that were acknowledged.
+    acknowledged = [row.id for row, send in sends.items() if send.exception() is None]
+    Outbox.objects.filter(id__in=acknowledged).delete()
+    for row, send in sends.items():
+        if (failure := send.exception()) is not None:
+            on_failure(row, failure, waiting_topics)
+    for topic, reason in waiting_topics.items():
+        log.warning("the relay will try again to write to %s: %s", topic, reason)
+    return 0 if acknowledged else 1 if waiting_topics else 0.1
 
 
-def set_aside_or_raise(row: Outbox, error: BaseException) -> None:
-    """An outage or a missing permission ends, so it sets no row aside."""
-    if isinstance(error, KafkaError) and error.code not in NEVER_ACCEPTED:
-        raise error
-    log.error("outbox row %d can never be sent, and is set aside: %r", row.id, error)
-    Outbox.objects.filter(id=row.id).update(error=repr(error))
+def on_failure(row: Outbox, error: BaseException, waiting_topics: dict[str, BaseException]) -> None:
+    """An outage, a missing schema or a missing permission ends, so it sets no row aside."""
+    if isinstance(error, SchemaRegistryError) or (isinstance(error, KafkaError) and error.code not in NEVER_ACCEPTED):
+        waiting_topics[row.topic] = error
+    else:
+        log.error("outbox row %d can never be sent, and is set aside: %r", row.id, error)
+        Outbox.objects.filter(id=row.id).update(error=repr(error))

@@ -10,12 +10,33 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 
 import psutil
+import pytest
 
-from blumfeld import Avro, SerializationContext, load_settings
+from blumfeld import AclFilter, Avro, SerializationContext, load_settings, sync
 from blumfeld.testing import local_cluster
 from tests.e2e.manual.page_examples import ROOT
 
 SHOP = ROOT / "examples" / "shop"
+#: For `manage.py shell`. Each transaction notes its number as its last step, and so in the order of the commits.
+CONCURRENT_PRICES = """
+import itertools, random, time
+from concurrent.futures import ThreadPoolExecutor
+from django.db import connection, transaction
+from shop.events import Price
+from shop.models import Order
+from shop.outbox import publish
+
+def change_price(number):
+    with transaction.atomic():
+        publish("prices", product := f"product{number % 3}", Price(cents=number))
+        time.sleep(random.random() / 50)
+        Order.objects.create(customer=product, cents=number)
+        transaction.set_rollback(number % 7 == 0)
+    connection.close()
+
+with ThreadPoolExecutor(8) as pool:
+    list(pool.map(change_price, range(150)))
+"""
 
 
 class Customers:
@@ -115,15 +136,58 @@ def test_totals_are_exact_and_orders_are_mailed_although_every_part_is_killed(tm
             assert set(map(int, re.findall(subject, shop.log("mailer")))) == orders.keys()
         assert cluster.read("orders.dead") == cluster.read("dlq.mailer") == []
 
-        reader = Avro(load_settings(environment=cluster.environment).registry)
-        where = SerializationContext("prices", "value", ())
-        prices = [reader.deserialize(record.value, where)["cents"] for record in cluster.read("prices")]
+        prices = [value["cents"] for _, value in values_of(cluster, "prices")]
         assert prices == sorted(prices)
         wait_for(lambda: shop.call("/prices") == (200, {"tea": prices[-1]}))
         wait_for(lambda: shop.call("/health")[0] == 200)
         assert [process.poll() for process in shop.processes.values()] == [None] * 4
     # Django logs a traceback for each request during the outage. No other log may have one.
     (tmp_path / "web.log").unlink()
+
+
+@pytest.fixture
+def running(tmp_path):
+    local = runpy.run_path(str(SHOP / "local.py"))
+    with (
+        local_cluster(file=SHOP / "blumfeld.yaml", secure=True) as cluster,
+        local["running_shop"](cluster, tmp_path) as shop,
+    ):
+        yield cluster, shop, local["wait_for"]
+
+
+def values_of(cluster, topic):
+    reader, where = (
+        Avro(load_settings(environment=cluster.environment).registry),
+        SerializationContext(topic, "value", ()),
+    )
+    return [(record.key.decode(), reader.deserialize(record.value, where)) for record in cluster.read(topic)]
+
+
+@pytest.mark.release
+def test_two_relays_publish_concurrent_transactions_once_and_in_the_order_of_their_commits(running):
+    cluster, shop, wait_for = running
+    shop.processes["first relay"] = shop.processes["relay"]
+    shop.start("relay")
+    wait_for(lambda: shop.postgres.query("SELECT count(*) FROM pg_stat_activity WHERE query = 'COMMIT'")[0][0] >= 2)
+    shop.manage("shell", "--verbosity=0", "-c", CONCURRENT_PRICES)
+    wait_for(lambda: not shop.postgres.query("SELECT 1 FROM shop_outbox"))
+    published = [(key, value["cents"]) for key, value in values_of(cluster, "prices") if key != "tea"]
+    committed = shop.postgres.query("SELECT customer, cents FROM shop_order ORDER BY customer, id")
+    assert sorted(published, key=lambda each: each[0]) == committed
+    assert len(committed) == 128
+
+
+@pytest.mark.release
+def test_a_row_that_must_wait_does_not_make_the_relay_repeat_the_others(running):
+    cluster, shop, wait_for = running
+    with sync.Admin(load_settings(environment=cluster.environment).admin) as admin:
+        admin.delete_acls([AclFilter(principal="User:relay", resource_name="orders")])
+    # The permission is gone once a row stays.
+    wait_for(lambda: shop.call("/orders", customer="ada", product="tea") and "try again" in shop.log("relay"))
+    wait_for(lambda: shop.log("relay").count("try again") >= 4)
+    subjects = [value["subject"] for _, value in values_of(cluster, "emails")]
+    assert subjects == [f"Receipt for order {number + 1}" for number in range(len(subjects))]
+    assert shop.call("/health")[1]["set_aside"] == {}
 
 
 def test_the_page_about_databases_quotes_the_shop():
