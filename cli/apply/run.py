@@ -33,9 +33,9 @@ _OMITTED_SHOWN_MAX: Final = 20
 _PROGRESS_S: Final = 2.0
 
 
-def read_file(path: Path) -> Declaration:
+def read_file(path: Path, skipped: Collection[str] = ()) -> Declaration:
     try:
-        return read_declaration(path)
+        return read_declaration(path, skipped)
     except ConfigError as error:
         raise CommandFailed(f"Error: {error}", EXIT_USAGE) from None
 
@@ -49,7 +49,7 @@ def apply(
     is_check: bool,
     style: str,
 ) -> None:
-    if (declared := read_file(path).without(skipped)).subjects:
+    if (declared := read_file(path, skipped)).subjects:
         check_cluster_of(registry)
     attempt = _Attempt(declared, registry, style, is_check=is_check)
     plan = _run(attempt.run(confirmed))

@@ -33,11 +33,13 @@ _SCHEMA_TYPES: Final = ("avro", "protobuf", "json")
 _EXTENSION: Final = "x-"
 
 
-def read_declaration(path: Path) -> Declaration:
-    """Raises ConfigError, which names the file and the line."""
+def read_declaration(path: Path, skipped: Collection[str] = ()) -> Declaration:
+    """Raises ConfigError, which names the file and the line. No model of a skipped section is imported."""
     top = read_yaml(_read_text(path, FILE_BYTES_MAX), str(path))
     given = top.fields(*SECTIONS, ignored_prefix=_EXTENSION)
-    topics, services, queues, subjects = (given[each].entries() if each in given else [] for each in SECTIONS)
+    topics, services, queues, subjects = (
+        given[each].entries() if each in given and each not in skipped else [] for each in SECTIONS
+    )
     return Declaration(
         topics={value.name: _topic(key, value) for key, value in topics},
         services={value.name: read_service(key, value, path.parent) for key, value in services},

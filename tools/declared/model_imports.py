@@ -2,8 +2,10 @@
 
 import re
 import sys
+from contextlib import redirect_stdout
 from functools import reduce
 from importlib import import_module, invalidate_caches
+from importlib.machinery import PathFinder
 from pathlib import Path
 from typing import Final
 
@@ -34,12 +36,22 @@ def schema_of_model(name: str, schema_type: str, directory: Path) -> str:
 
 def _import(name: str, directory: Path) -> object:
     module, _, attributes = name.partition(":")
-    sys.path.insert(0, entry := str(directory.resolve()))
     invalidate_caches()
+    _check_not_shadowed(module.partition(".")[0], entry := str(directory.resolve()))
+    sys.path.insert(0, entry)
     try:
-        return reduce(getattr, attributes.split("."), import_module(module))
+        # The command's own output may be JSON.
+        with redirect_stdout(sys.stderr):
+            return reduce(getattr, attributes.split("."), import_module(module))
     except (Exception, SystemExit) as error:
         advice = "check the name, and run the command in the application's Python environment"
         raise ConfigError(f"{name} cannot be imported: {describe_exception(error)} -> {advice}") from None
     finally:
         sys.path.remove(entry)
+
+
+def _check_not_shadowed(package: str, directory: str) -> None:
+    """Python imports a name once, so the files of two directories would get the models of the first."""
+    beside, loaded = PathFinder.find_spec(package, [directory]), getattr(sys.modules.get(package), "__file__", None)
+    if beside and beside.origin and loaded and Path(loaded).resolve() != Path(beside.origin).resolve():
+        raise ConfigError(f"{beside.origin} cannot be imported, because {loaded} has the same name -> rename it")

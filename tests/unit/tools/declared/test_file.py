@@ -191,6 +191,27 @@ def test_a_model_beside_the_file_declares_the_schema_that_its_serializer_registe
     assert sys.path == path
 
 
+def test_a_skipped_section_imports_no_model(tmp_path):
+    (tmp_path / "declared_failure.py").write_text("raise AssertionError")
+    (path := tmp_path / "blumfeld.yaml").write_text("subjects: {a: {schemas: declared_failure:Order}}")
+    assert read_declaration(path, ["subjects"]).subjects == {}
+
+
+@pytest.mark.long
+def test_a_model_prints_nothing_to_the_output_and_is_not_taken_for_that_of_another_directory(tmp_path, capsys):
+    for directory in (first := tmp_path / "first", second := tmp_path / "second"):
+        directory.mkdir()
+        (directory / "declared_twice.py").write_text("import pydantic\nprint(1)\nclass A(pydantic.BaseModel): b: int")
+    text = "subjects: {a: {schemas: declared_twice:A}}"
+    try:
+        assert read(first, text) == read(first, text)
+        with pytest.raises(ConfigError, match="has the same name"):
+            read(second, text)
+    finally:
+        del sys.modules["declared_twice"]
+    assert capsys.readouterr().out == ""
+
+
 def test_subjects_that_share_a_schema_file_share_its_text(tmp_path):
     first, second = read(tmp_path, "subjects: {a: {schemas: a.avsc}, b: {schemas: a.avsc}}").subjects.values()
     assert first.schemas[0].text is second.schemas[0].text
