@@ -8,8 +8,8 @@ from cli.failures import CommandFailed
 from cli.options import Target
 from cli.terminal import echo
 from client.admin.admin import Admin, ConfigChange, ConfigResource, ResourceType
-from cluster.errors import KafkaError
 from cluster.metadata.store_history import GIVE_UP, OTHER_HISTORY
+from tools.admin_calls import checked
 
 _WAIT_S: Final = 60
 
@@ -38,7 +38,5 @@ async def _store_problems(admin: Admin) -> list[str]:
     brokers = [each.node_id for each in (await admin.describe_cluster()).brokers]
     problems: list[str] = []
     for dirs in (await admin.describe_log_dirs(brokers)).values():
-        if isinstance(dirs, KafkaError):
-            raise dirs
-        problems += filter(None, (each.store_problem or each.export_problem for each in dirs))
+        problems += filter(None, (each.store_problem or each.export_problem for each in checked(dirs)))
     return problems

@@ -36,6 +36,7 @@ from cluster.wire.messages.offsets import OffsetFetchRequest, OffsetFetchRequest
 from cluster.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from cluster.wire.messages.share_groups import DescribeShareGroupOffsetsRequest, ShareOffsetsQuery
 from cluster.wire.schema import Request
+from tools.admin_calls import checked
 from tools.configured_groups import configured_groups
 from tools.copying.contents import GroupOffsets
 from tools.copying.errors import NoBackupApis
@@ -123,13 +124,8 @@ class BackupAdmin(Admin):
         self, partitions: Iterable[TopicPartition], timestamp: int, isolation_level: int = READ_UNCOMMITTED
     ) -> dict[TopicPartition, OffsetAndTimestamp]:
         """Like `list_offsets`, but raise the first error."""
-        found = {}
-        wanted = dict.fromkeys(partitions, timestamp)
-        for key, result in (await self.list_offsets(wanted, isolation_level=isolation_level)).items():
-            if isinstance(result, KafkaError):
-                raise result
-            found[key] = result
-        return found
+        found = await self.list_offsets(dict.fromkeys(partitions, timestamp), isolation_level=isolation_level)
+        return {key: checked(result) for key, result in found.items()}
 
     async def has_store(self) -> bool:
         """Return whether the brokers have an object store. Raises KafkaError if none responds."""
@@ -218,9 +214,7 @@ class BackupAdmin(Admin):
         async def attempt(page: Sequence[str], deadline: Deadline) -> dict[str, GroupOffsets]:
             by_coordinator: dict[int, list[str]] = {}
             for name, coordinator in (await find_coordinators(self._cluster, page, deadline)).items():
-                if isinstance(coordinator, KafkaError):
-                    raise coordinator
-                by_coordinator.setdefault(coordinator, []).append(name)
+                by_coordinator.setdefault(checked(coordinator), []).append(name)
             found: dict[str, GroupOffsets] = {}
             calls = (read(node_id, names, deadline) for node_id, names in by_coordinator.items())
             for result in await asyncio.gather(*calls, return_exceptions=True):

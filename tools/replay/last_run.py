@@ -8,6 +8,7 @@ from client.wording import some_of
 from cluster.errors import ErrorCode, KafkaError
 from cluster.metadata.topic_names import REPLAY_LEDGER
 from cluster.records.record import ControlType, read_end_txn_marker
+from tools.admin_calls import checked
 from tools.copying.calls import BackupAdmin
 from tools.copying.errors import BackupError
 from tools.copying.records import RecordReader
@@ -66,9 +67,7 @@ async def find_lost_runs(
     """
     runs = {}
     for name, last in (await admin.describe_transactions(transactional_ids)).items():
-        if isinstance(last, KafkaError):
-            raise last
-        runs[name] = last
+        runs[name] = checked(last)
     reached_epochs, committers = ({}, set()) if ledger is None else await _read_producers(admin, ledger)
     lost: dict[str, int | None] = {}
     for name, last in runs.items():

@@ -30,6 +30,7 @@ from client.producer.closing import closing_soon
 from client.producer.producer import Producer, RecordMetadata
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import TopicPartition
+from tools.admin_calls import checked
 from tools.verify.history import Kind, Operation
 from tools.verify.report import Report, Write, make_report
 
@@ -206,9 +207,7 @@ class Workload:
         latest = dict.fromkeys(self._start_offsets, LATEST)
         ends = {}
         for partition, end in (await admin.list_offsets(latest, timeout_ms=self.settings.timeout_ms)).items():
-            if isinstance(end, KafkaError):
-                raise end
-            ends[partition] = end.offset
+            ends[partition] = checked(end).offset
         return ends
 
     # Writing.
