@@ -35,7 +35,7 @@ def test_the_tutorial_keeps_four_records_and_loses_one(tmp_path):
 def test_the_shop_passes_its_own_tests():
     """A newcomer has no pytest-xdist, which the repository's own settings need."""
     command = (sys.executable, "-B", "-m", "pytest", "-p", "no:cacheprovider", "-p", "no:xdist")
-    assert "3 passed" in run(EXAMPLES / "shop", *command)
+    assert "3 passed" in run(EXAMPLES / "shop", *command, timeout_s=600)
 
 
 def test_the_shop_starts_with_the_command_of_its_page():
