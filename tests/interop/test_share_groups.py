@@ -18,6 +18,9 @@ from tests.interop.runs import need
 
 JOBS = sorted(f"job {number}" for number in range(30))
 PARTITIONS = 3
+#: More than one fetch acquires.
+BATCH_JOBS = 1000
+LARGE_JOBS = sorted(f"{label} {number}" for label in ("none", "zstd", "committed") for number in range(BATCH_JOBS))
 CONSUMER = "org.apache.kafka.tools.consumer.ConsoleShareConsumer"
 SHARE_GROUPS = "org.apache.kafka.tools.consumer.group.ShareGroupCommand"
 
@@ -37,6 +40,31 @@ def queue(target, admin):
         for number, job in enumerate(JOBS):
             producer.send(name, job.encode(), partition=number % PARTITIONS)
     offsets = {TopicPartition(name, number): 0 for number in range(PARTITIONS)}
+    wait_for(lambda: not any(admin.alter_share_group_offsets(name, offsets).values()) or None, "start offsets")
+    return name
+
+
+@pytest.fixture
+def large_queue(target, admin):
+    """Like `queue`, with batches of `BATCH_JOBS`: a plain one, a compressed one, an aborted one and a committed one."""
+    name = f"queue-{uuid.uuid4()}"
+    admin.create_topics([NewTopic(name=name, partitions=1)])
+    settings = {"bootstrap_servers": target.bootstrap, "batch_size": 1_000_000, "linger_ms": 60_000}
+
+    def send(producer, label):
+        for number in range(BATCH_JOBS):
+            producer.send(name, f"{label} {number}".encode())
+        producer.flush()
+
+    for codec in ("none", "zstd"):
+        with Producer(**settings, compression_type=codec) as producer:
+            send(producer, codec)
+    with Producer(**settings, compression_type="gzip", transactional_id=name) as producer:
+        for label, end in (("aborted", producer.abort), ("committed", producer.commit)):
+            producer.begin()
+            send(producer, label)
+            end()
+    offsets = {TopicPartition(name, 0): 0}
     wait_for(lambda: not any(admin.alter_share_group_offsets(name, offsets).values()) or None, "start offsets")
     return name
 
@@ -91,3 +119,34 @@ def test_franz_go_gets_released_records_again(target, admin, queue):
     output = run_program([str(program), target.bootstrap, queue, queue, str(len(JOBS))])
     assert sorted(output.decode().splitlines()) == JOBS
     wait_until_drained(admin, queue)
+
+
+def test_java_gets_each_job_of_partly_acquired_batches_once(target, admin, large_queue):
+    need(CLIENTS["console"].missing())
+    common = ("--bootstrap-server", target.bootstrap, "--group", large_queue, "--topic", large_queue)
+    printing = ("--max-messages", str(len(LARGE_JOBS)), "--formatter-property", "print.delivery=true")
+    lines = run_program(tool(CONSUMER, *common, *printing)).decode().splitlines()
+    assert sorted(lines) == [f"Delivery:1\t{job}" for job in LARGE_JOBS]
+    wait_until_drained(admin, large_queue)
+
+
+def test_franz_go_gets_each_released_job_of_partly_acquired_batches_again(target, admin, large_queue):
+    program = TOOLS / "go" / "franzshare"
+    need(missing_folder(program))
+    output = run_program([str(program), target.bootstrap, large_queue, large_queue, str(len(LARGE_JOBS))])
+    assert sorted(output.decode().splitlines()) == LARGE_JOBS
+    wait_until_drained(admin, large_queue)
+
+
+def test_confluent_kafka_gets_each_job_of_partly_acquired_batches_once(target, admin, large_queue):
+    consumer = confluent_kafka.ShareConsumer({"bootstrap.servers": target.bootstrap, "group.id": large_queue})
+    deliveries, deadline_s = [], time.monotonic() + TIMEOUT_S
+    try:
+        consumer.subscribe([large_queue])
+        while len(deliveries) < len(LARGE_JOBS) and time.monotonic() < deadline_s:
+            deliveries += [(each.value().decode(), each.delivery_count()) for each in consumer.poll(0.5)]
+        consumer.commit_sync()
+    finally:
+        consumer.close()
+    assert sorted(deliveries) == [(job, 1) for job in LARGE_JOBS]
+    wait_until_drained(admin, large_queue)
