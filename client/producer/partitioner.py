@@ -20,6 +20,8 @@ _ROTATION: Final = 24
 _MASK: Final = 0xFFFFFFFF
 _SIGN_BIT_MASK: Final = 0x7FFFFFFF
 _WORD: Final = Struct("<I")
+#: A grown batch has at most so many times the default batch.size.
+_MISSED_TURNS_MAX: Final = 16
 
 
 def murmur2(data: bytes) -> int:
@@ -79,24 +81,46 @@ def _fnv1a(data: bytes) -> int:
 
 
 class StickyPartition:
-    """Chooses partitions for one topic's records that have no key."""
+    """Chooses partitions for one topic's records that have no key.
+
+    A partition's turn lasts for `size_bytes` bytes, and then until its batch ends. The batches of a slow leader end
+    late, so a partition misses one turn for each `size_bytes` that it has got in excess.
+    """
 
     def __init__(self, size_bytes: int, rng: Rng) -> None:
-        """Switch to another partition after at least `size_bytes` bytes."""
         self._size_bytes = size_bytes
         self._rng = rng
+        self._missed_turns: dict[int, int] = {}
         self.current = -1
         #: How much more `current` gets. A caller that sends a record there without `choose` subtracts its size.
         self.remaining_bytes = 0
+        #: The open batch in which `remaining_bytes` has run out, if any. Such a caller sets this too.
+        self.last_batch: Sequence[int] | None = None
 
-    def choose(self, available: Sequence[int], size_bytes: int, *, has_room: bool = False) -> int:
+    def choose(self, available: Sequence[int], size_bytes: int, *, open_batch: Sequence[int] | None = None) -> int:
         """Return the partition for a record of `size_bytes` bytes, chosen from the non-empty list `available`.
 
-        `has_room` says that the record fits into an open batch of `current`. It then stays there.
+        `open_batch` identifies the open batch of `current`, if the record fits into it.
         """
-        if (self.remaining_bytes <= 0 and not has_room) or self.current not in available:
-            others = [partition for partition in available if partition != self.current] or available
-            self.current = others[self._rng.randint(0, len(others) - 1)]
-            self.remaining_bytes = self._size_bytes
+        stays = self.remaining_bytes > 0 or (open_batch is not None and open_batch is self.last_batch)
+        if not stays or self.current not in available:
+            self._start_turn(available)
+            open_batch = None
+        self.last_batch = open_batch
         self.remaining_bytes -= size_bytes
         return self.current
+
+    def _start_turn(self, available: Sequence[int]) -> None:
+        chosen, missed_turns = self.current, self._missed_turns
+        if (excess := -self.remaining_bytes // self._size_bytes) > 0:
+            missed_turns[chosen] = min(excess, _MISSED_TURNS_MAX)
+            available = [partition for partition in available if partition != chosen] or available
+        while True:
+            others = list(available)
+            if len(others) > 1 and chosen in others:
+                others.remove(chosen)
+            chosen = others[self._rng.randint(0, len(others) - 1)]
+            if not (turns := missed_turns.pop(chosen, 0)):
+                break
+            missed_turns[chosen] = turns - 1
+        self.current, self.remaining_bytes = chosen, self._size_bytes

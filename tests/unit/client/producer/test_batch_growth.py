@@ -130,6 +130,22 @@ def test_records_without_a_key_stay_with_their_grown_batch_and_then_switch_parti
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("value_serializer", [None, bytes])
+def test_records_without_a_key_leave_a_partition_whose_batches_a_frequent_key_opens(value_serializer):
+    async def scenario(fake, producer):
+        fake.add_topic("orders", 2)
+        deliveries = []
+        for _ in range(50):
+            await producer.send("orders", b"", key=b"frequent")
+            deliveries += [await producer.send("orders", bytes(1000)) for _ in range(4)]
+            await producer.flush()
+        partitions = [(await each).partition for each in deliveries]
+        assert max(len(list(same)) for _, same in groupby(partitions)) <= 20
+
+    run(scenario, brokers=1, linger_ms=100, clock=StoppedClock(), value_serializer=value_serializer)
+
+
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("has_share_groups", "acquires_parts", "records_max"),
     [(True, False, 250), (True, True, 1000), (False, False, 1000)],

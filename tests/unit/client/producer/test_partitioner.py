@@ -1,6 +1,8 @@
 """Tests for the partitioner."""
 
 import random
+from collections import Counter
+from random import Random
 
 import pytest
 from kafka.partitioner.default import murmur2 as kafka_python_murmur2
@@ -51,3 +53,13 @@ def test_the_sticky_partition_changes_when_it_becomes_unavailable() -> None:
     assert sticky.choose([1], 1) == 1
     assert sticky.choose([1], 5000) == 1
     assert sticky.choose([1], 1) == 1
+
+
+@pytest.mark.parametrize("partition_count", [2, 6])
+def test_a_partition_whose_batches_stay_open_gets_no_more_records_than_the_others(partition_count):
+    """The batches of a slow leader stay open until they are full (KIP-794)."""
+    sticky, counts, batch = StickyPartition(1000, Random(1)), Counter(), [0]
+    for _ in range(60_000):
+        room = batch if sticky.current == 0 and counts[0] % 100 else None
+        counts[sticky.choose(range(partition_count), 100, open_batch=room)] += 1
+    assert max(counts.values()) < 1.2 * min(counts.values())
