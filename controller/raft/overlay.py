@@ -257,6 +257,11 @@ class ControllerRaft(SyncObj):  # type: ignore[misc]
         assert term > self.term(), f"term {term} is not higher than {self.term()}"
         with self._sources:
             self._SyncObj__setCurrentTerm(term, None)
+        self.step_down()
+
+    def step_down(self) -> None:
+        """Become a follower without a known leader, in the current term."""
+        with self._sources:
             self._SyncObj__setState(_FOLLOWER)
             self._SyncObj__raftLeader = None
 

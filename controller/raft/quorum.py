@@ -315,7 +315,7 @@ class PySyncObjQuorum:
     def _announce_wait(self, since_ms: int) -> None:
         """Tell the peers that this voter is alive, until its disk counts as hung. Then let them replace it."""
         waited_ms, settings = self._clock.now_ms() - since_ms, self._settings
-        is_slowest = len(self._faster_nodes.intersection(self.voter_ids)) >= majority(len(self.voter_ids))
+        is_slowest = self._voter.can_be_replaced_by(self._faster_nodes)
         if waited_ms < (settings.slowest_disk_timeout_ms if is_slowest else settings.disk_timeout_ms):
             self._transport.send(self._voter.on_waiting_for_disk(settings.append_entries_period_ms))
             self._announce_wait_later(since_ms)

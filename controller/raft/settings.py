@@ -39,7 +39,7 @@ class RaftSettings:
     fast_election_max_ms: int = 150
     #: For how long one sync may take before the peers treat this voter as failed.
     disk_timeout_ms: int = 10_000
-    #: The same for a leader while a majority of the voters is known to have far faster disks.
+    #: The same for a leader while a majority of the voters follows it and has far faster disks.
     slowest_disk_timeout_ms: int = 300
 
     #: Limits on uncommitted proposals in the log, and on proposals that are queued for it.

@@ -116,7 +116,7 @@ def test_a_bad_disk_leaves_within_three_seconds_and_returns_once(delay_s, value)
     Site().run(story)
 
 
-@pytest.mark.parametrize("delay_s", [0.2, 1, 15])
+@pytest.mark.parametrize("delay_s", [0.2, 0.32, 1, 15])
 @pytest.mark.parametrize("node", NODES)
 def test_a_bad_disk_leaves_as_quickly_if_it_also_holds_a_controller(node, delay_s):
     async def story(site):
@@ -130,6 +130,23 @@ def test_a_bad_disk_leaves_as_quickly_if_it_also_holds_a_controller(node, delay_
         await asyncio.sleep(0.5)
         assert max(await load.during(0.3)) < 0.1
         assert not any(each.fenced for each in site.image.brokers.values())
+        await load.stop()
+
+    Site().run(story)
+
+
+@pytest.mark.parametrize("node", NODES)
+def test_a_bad_disk_leaves_although_the_quorum_needs_its_controller(node):
+    async def story(site):
+        other = site.world.machines[node % 3 + 1]
+        await create(site)
+        other.held_down.add("controller")
+        site.world.kill(other, "controller")
+        load = Load(site)
+        await asyncio.sleep(1)
+        for medium in site.world.machines[node].media.values():
+            medium.health.delay_s = 1
+        await site.until(lambda: all(node not in each.isr for each in states(site)), timeout_s=8)
         await load.stop()
 
     Site().run(story)

@@ -803,6 +803,24 @@ def test_a_leader_gives_way_early_only_to_a_majority_with_faster_disks(faster_co
     scenario(3, story)
 
 
+@pytest.mark.parametrize("voter_count", [3, 5])
+@pytest.mark.parametrize("delay_s", [0.31, 0.36, 0.45])
+def test_a_leader_that_gave_way_is_replaced_although_its_sync_ends_before_the_election(voter_count, delay_s):
+    async def story(cluster):
+        leader = await cluster.leader()
+        await leader.propose(b"first", 1000)
+        await asyncio.sleep(2)
+        leader.set_faster_nodes(set(cluster.voters) - {leader.node_id})
+        slow_down(cluster, [leader.node_id], delay_s)
+        with pytest.raises(UnknownOutcome):
+            await leader.propose(b"slow", 1000)
+        await asyncio.sleep(0.5)
+        leaders = [each.quorum for each in cluster.processes.values() if each.quorum.is_leader]
+        assert [each is not leader for each in leaders] == [True]
+
+    scenario(voter_count, story)
+
+
 def test_an_idle_quorum_does_little_work() -> None:
     """A voter runs one round per heartbeat and response, and does not poll."""
 
