@@ -26,7 +26,7 @@ from broker.share.window import DeliveryWindow
 from cluster.config.offset_reset import reset_duration_ms
 from cluster.errors import ErrorCode, KafkaError
 from cluster.seams import Buffer, Clock, Spawner, Timer, WouldBlock
-from cluster.wire.messages.share_fetch import AcquiredRecords
+from cluster.wire.messages.share_fetch import AcquiredRecords, HeldBackPartition
 from cluster.wire.messages.share_state import NO_START_OFFSET, ReadStateResult, WriteStatePartition
 
 log = logging.getLogger(__name__)
@@ -41,6 +41,12 @@ _RECORDS_BEYOND_LIMIT_MAX: Final = 250
 _DEAD_LETTERS_MAX: Final = 500
 _BACKOFF_MS: Final = 100
 _INT32_MAX: Final = 2**31 - 1
+_NO_COORDINATOR: Final = "the share coordinator is not available -> run `blumfeld cluster status`"
+_OPEN_TRANSACTION: Final = "jobs wait behind an open transaction -> let its producer commit or abort it"
+_FULL_WINDOW: Final = (
+    "jobs wait behind group.share.partition.max.record.locks unfinished ones -> look for a worker that hangs, "
+    "a long retry delay, or dead letters that cannot be written"
+)
 
 
 class ShareServices(NamedTuple):
@@ -133,6 +139,8 @@ class SharePartition:
         #: The callbacks that wait for a version to be stored, in order.
         self._store_waiters: deque[tuple[int, Callable[[ErrorCode], None]]] = deque()
         self._is_storing = self._is_dead_lettering = self._is_waking = self._is_verifying = False
+        #: Whether the last write has found no share coordinator. Released records wait for that write.
+        self._has_store_failed = False
         self._timer: Timer | None = None
         self._timer_ms = 0
         #: The average bytes per offset in the last read, used to estimate the size of the next read.
@@ -328,6 +336,24 @@ class SharePartition:
             self.partition.log.last_stable_offset(high_watermark) if window.settings.read_committed else high_watermark
         )
 
+    def held_back(self) -> HeldBackPartition | None:
+        """Return why no member can acquire the next records, if there may be any."""
+        window = self.window
+        if self.error:
+            return None
+        if window is None or self._is_verifying or self._has_store_failed:
+            offset, reason = -1, _NO_COORDINATOR
+        elif window.end_offset >= self.partition.high_watermark:
+            return None
+        elif window.is_full:
+            offset, reason = window.end_offset, _FULL_WINDOW
+        elif window.end_offset >= self._readable_end(window):
+            offset, reason = window.end_offset, _OPEN_TRANSACTION
+        else:
+            return None
+        topic_id, number = self.partition.key
+        return HeldBackPartition(topic_id=topic_id, partition_index=number, offset=offset, reason=reason)
+
     def acquire(self, budget: FetchBudget) -> Delivery:
         """Acquire what `budget` allows, and charge it. Raises KafkaError."""
         if self.error:
@@ -473,6 +499,7 @@ class SharePartition:
         while not self.error and window.version > window.stored_version:
             version = window.version
             code = await self._write(self._changes_of(window))
+            self._has_store_failed = code is ErrorCode.COORDINATOR_NOT_AVAILABLE
             if code is ErrorCode.NONE:
                 window.stored_version = version
                 while self._store_waiters and self._store_waiters[0][0] <= version:

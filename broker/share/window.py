@@ -144,6 +144,11 @@ class DeliveryWindow:
         offset = next((each.first for each in undelayed if self._is_acquirable(each)), self.end_offset)
         return range(offset, min(offset + records_max, self._end_offset_max(self.settings.record_locks_max)))
 
+    @property
+    def is_full(self) -> bool:
+        """Whether the limit of unfinished records keeps new ones from being acquired."""
+        return self._end_offset_max(self.settings.record_locks_max) == self.end_offset
+
     def _end_offset_max(self, unfinished_max: int) -> int:
         finished_count = self.complete_count if len(self._ranges) < _RANGES_MAX else 0
         return max(self.end_offset, self.start_offset + finished_count + unfinished_max)

@@ -32,6 +32,7 @@ from cluster.wire.messages.share_fetch import (
     SHARE_ACKNOWLEDGE,
     AcknowledgeType,
     FetchedSharePartition,
+    HeldBackPartition,
     ShareAcknowledgeRequest,
     ShareAcknowledgeResponse,
 )
@@ -108,6 +109,8 @@ class ShareFetchLoop:
         self.fetched_ms: dict[TopicIdPartition, int | None] = {}
         #: The partitions that have had no leader, or a failed request, since that response.
         self.failed_partitions: set[TopicIdPartition] = set()
+        #: The partitions whose jobs the broker has held back in that response.
+        self.held_back: dict[TopicIdPartition, HeldBackPartition] = {}
         #: Why the last fetch has failed, if it has.
         self.fetch_error: KafkaError | None = None
         #: The most records that a waiting `poll` wants, or 0 if none is waiting.
@@ -127,6 +130,7 @@ class ShareFetchLoop:
         by_leader: dict[int, list[TopicIdPartition]] = {}
         self.fetched_ms = {key: self.fetched_ms.get(key) for key in sorted(assignment)}
         self.failed_partitions.intersection_update(assignment)
+        self.held_back = {key: each for key, each in self.held_back.items() if key in self.fetched_ms}
         for key in sorted(assignment):
             name = self._cluster.metadata.topic_name(key.topic_id)
             leader = None if name is None else self._cluster.metadata.leader(TopicPartition(name, key.partition))
@@ -341,6 +345,8 @@ class ShareFetchLoop:
                     self._add_records(broker, key, part, response.acquisition_lock_timeout_ms)
         answered = (self.fetched_ms.keys() & broker.partitions) - failed
         self.failed_partitions = (self.failed_partitions | failed) - answered
+        held_back = {TopicIdPartition(each.topic_id, each.partition_index): each for each in response.held_back}
+        self.held_back = {key: each for key, each in self.held_back.items() if key not in broker.partitions} | held_back
         self.fetched_ms = self.fetched_ms | dict.fromkeys(answered, self._cluster.clock.now_ms())
         broker.is_acknowledging = False
         self._on_change()

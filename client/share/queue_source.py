@@ -11,7 +11,7 @@ from client.consumer.run.options import ConcurrentOptions
 from client.consumer.run.outcomes import Failure, failure_of
 from client.consumer.run.status import Standing, Standings
 from client.consumer.run.worker import source_of_handler
-from client.errors import closed_error
+from client.errors import closed_error, timed_out
 from client.network.outage import GRACE_MS
 from client.share.queue_scheduler import QueueJob, QueueScheduler
 from client.share.reader import ShareReader
@@ -96,14 +96,17 @@ class QueueSource:
     def standings(self) -> Standings:
         reader, scheduler, fetched_ms = self._reader, self.scheduler, self._fetch_loop.fetched_ms
         standings: dict[TopicPartition | None, Standing] = {}
-        standings[None] = Standing(None, is_waiting=reader.group_trouble() is not None)
+        # A share group gives each member at least one partition.
+        standings[None] = Standing(None, is_waiting=not fetched_ms or reader.group_trouble() is not None)
         # Without a recent response, nobody knows whether jobs are waiting. A busy worker does not ask.
         recent_ms = self._clock.now_ms() - 2 * reader.config.fetch_max_wait_ms - GRACE_MS
         for key, at_ms in fetched_ms.items():
             is_silent = scheduler.wants_records and (at_ms is None or at_ms < recent_ms)
             is_unknown = is_silent or key in self._fetch_loop.failed_partitions
+            held = self._fetch_loop.held_back.get(key)
+            position = None if held is None or held.offset < 0 else held.offset
             if (partition := reader.partition_of(key)) is not None:
-                standings[partition] = Standing(None, is_unknown)
+                standings[partition] = Standing(position, is_unknown or held is not None)
         for job in sorted(scheduler.running | scheduler.failing, key=lambda each: -each.number):
             standings[TopicPartition(*job.partition)] = Standing(job.item.offset, is_waiting=True)
         return standings
@@ -111,4 +114,12 @@ class QueueSource:
     def known_cause(self, partition: TopicPartition | None) -> KafkaError | None:
         if partition is not None and self.scheduler.oldest_started(partition) is not None:
             return None
-        return self._reader.group_trouble() or self._fetch_loop.fetch_error
+        if error := self._reader.group_trouble() or self._fetch_loop.fetch_error:
+            return error
+        if partition is None:
+            reason = "the group has assigned no partition"
+            return timed_out("", reason, "run `blumfeld cluster status`, and look for the share coordinator")
+        for key, held in self._fetch_loop.held_back.items():
+            if self._reader.partition_of(key) == partition:
+                return timed_out("", held.reason, "")
+        return None

@@ -39,6 +39,7 @@ _CLUSTER_SPECIFIC = frozenset(
         "given_up_count",
         "delayed_count",
         "at_risk_count",
+        "held_back",
     )
 )
 #: Fields with random values. Only their presence is compared.

@@ -177,7 +177,9 @@ class ShareFetchApi:
     # Responses.
 
     def _fetch_response(self, session: ShareSession, results: Results, context: RequestContext) -> ShareFetchResponse:
+        shares = [each.share for each in session.partitions.values() if each.share is not None]
         return ShareFetchResponse(
+            held_back=[held for share in shares if (held := share.held_back()) is not None],
             at_risk_count=self.services.defaults.at_risk_count(self.services.images.image, session.group_id),
             acquisition_lock_timeout_ms=self._lock_duration_ms(session),
             node_endpoints=self._add_leader_hints(results, context),
