@@ -133,7 +133,6 @@ def run_controller(config: NodeConfig, wrap_net: NetWrapper | None, channel: Cha
             is_new=data_owner is None,
             before_bootstrap=config.check_new_cluster,
         )
-        net.set_cluster(lambda: server.image.cluster_id)
         if data_owner is None and not config.is_broker:
             spawner.spawn(_claim_directory(config, server), "meta-properties")
         if channel is not None:
@@ -190,7 +189,6 @@ def run_broker(
             latencies=None if channel is None else RequestLatencies(time.perf_counter),
             bucket=_open_bucket(config),
         )
-        net.set_cluster(lambda: server.image.cluster_id)
         status = _status("broker", config, server, server.disk_watchdog, stalls, violations, expiries)
         if readiness_file := config.properties.string("blumfeld.readiness.file"):
             others = readiness_files(config, broker_ids)
@@ -278,7 +276,14 @@ def _build_net(
     name, auth = f"{role}-{config.node_id}", NodeAuth(config, role, image)
     for task_name, task in auth.tasks():
         spawner.spawn(task, task_name)
-    new_net = partial(LoopNet, name, security=auth, uses_grpcio=config.uses_grpcio, timeouts=config.timeouts)
+    new_net = partial(
+        LoopNet,
+        name,
+        cluster_id=lambda: image().cluster_id,
+        security=auth,
+        uses_grpcio=config.uses_grpcio,
+        timeouts=config.timeouts,
+    )
     if role == "controller":
         return new_net(kafka_clients=KafkaClientRefusal), auth
     net = new_net()

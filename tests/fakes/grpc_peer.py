@@ -25,7 +25,7 @@ class GrpcPeer(GrpcNet):
     """With `certificates` it uses mutual TLS. It believes the name that a caller gives."""
 
     def __init__(self, name, certificates=None):
-        super().__init__(name)
+        super().__init__(name, cluster_id=str)
         self._certificates = certificates
         self._handlers = _Handlers()
         self._server = None

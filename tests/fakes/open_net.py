@@ -4,5 +4,5 @@ from cluster.net.loop_net import LoopNet
 from cluster.net.node_security import NoSecurity
 
 
-def open_net(name, *, uses_grpcio=False):
-    return LoopNet(name, security=NoSecurity(), uses_grpcio=uses_grpcio)
+def open_net(name, *, uses_grpcio=False, cluster_id=""):
+    return LoopNet(name, cluster_id=lambda: cluster_id, security=NoSecurity(), uses_grpcio=uses_grpcio)

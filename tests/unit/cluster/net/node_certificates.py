@@ -33,7 +33,7 @@ def trust_file(stores: CertificateStores) -> Path:
     return Path(str(stores.trust_store))
 
 
-def tls_node(name: str, stores: CertificateStores, node_id: int | None = None) -> LoopNet:
+def tls_node(name: str, stores: CertificateStores, node_id: int | None = None, cluster_id: str = "") -> LoopNet:
     """Return the `Net` of the role `name`, secured as in a node. With `node_id`, that node only claims the name."""
     role, _, own_id = name.partition("-")
     values = {
@@ -42,4 +42,5 @@ def tls_node(name: str, stores: CertificateStores, node_id: int | None = None) -
         "ssl.keystore.location": str(key_file(stores)),
         "ssl.truststore.location": str(trust_file(stores)),
     }
-    return LoopNet(name, security=NodeAuth(node_config(BrokerProperties.of(values)), role, MetadataImage))
+    auth = NodeAuth(node_config(BrokerProperties.of(values)), role, MetadataImage)
+    return LoopNet(name, cluster_id=lambda: cluster_id, security=auth)

@@ -59,7 +59,7 @@ def test_a_connection_is_closed_only_after_a_time_without_use():
 
 def test_a_connection_is_in_use_while_it_has_streams_or_calls() -> None:
     async def scenario() -> None:
-        server, client = open_net("broker-1"), GrpcNet("broker-2")
+        server, client = open_net("broker-1"), GrpcNet("broker-2", cluster_id=str)
 
         async def hold(peer: str, stream: Stream) -> None:
             try:

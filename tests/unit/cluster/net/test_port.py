@@ -27,7 +27,7 @@ async def shared_port(host="127.0.0.1"):
     async def echo(_, request):
         return request
 
-    server, caller, clients = open_net("broker-1"), GrpcNet("broker-2"), FakeHandshakeObserver()
+    server, caller, clients = open_net("broker-1"), GrpcNet("broker-2", cluster_id=str), FakeHandshakeObserver()
     server.serve_call("t.T/Echo", echo)
     port = Port("PLAINTEXT", server)
     number = await port.bind(Endpoint(host, 0), 10)

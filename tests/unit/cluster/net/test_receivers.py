@@ -17,12 +17,14 @@ TIMEOUT_MS = 10_000
 class Site:
     """Broker 1, broker 2 and a caller. One address leads to `self.target` for new connections."""
 
-    def __init__(self, way, directory):
+    def __init__(self, way, directory, cluster_ids=("", "", "")):
         # All certificates are valid for this host, so TLS alone accepts any node.
         files = files_of(directory, 1, 2)
         self.nets = [
-            tls_node(name, files[int(name[-1])]) if way == "tls" else open_net(name, uses_grpcio=way != "loop")
-            for name in ("broker-1", "broker-2", "controller-1")
+            tls_node(name, files[int(name[-1])], cluster_id=cluster_id)
+            if way == "tls"
+            else open_net(name, uses_grpcio=way != "loop", cluster_id=cluster_id)
+            for name, cluster_id in zip(("broker-1", "broker-2", "controller-1"), cluster_ids, strict=True)
         ]
         self.exits, self.ports, self.target = AsyncExitStack(), {}, 2
 
@@ -88,9 +90,7 @@ def test_a_request_for_another_node_is_refused_and_the_next_one_connects_anew(wa
 @pytest.mark.parametrize(("own", "other"), [("ä", "b"), ("ä", "ä"), ("", "b"), ("ä", "")])
 def test_a_request_for_another_cluster_is_refused_if_both_know_theirs(way, own, other, tmp_path):
     async def scenario():
-        async with Site(way, tmp_path) as site:
-            site.nets[2].set_cluster(lambda: own)
-            site.nets[1].set_cluster(lambda: other)
+        async with Site(way, tmp_path, ("", other, own)) as site:
             assert await site.call("") == b"2"
             if own and other and own != other:
                 with pytest.raises(Unavailable, match="belongs to a node of another cluster"):

@@ -98,6 +98,6 @@ def test_a_stream_to_a_frozen_peer_breaks_with_either_transport():
         await server.stop()
 
     async def main():
-        await asyncio.gather(freeze(on_loop("broker-2")), freeze(GrpcNet("broker-2")))
+        await asyncio.gather(freeze(on_loop("broker-2")), freeze(GrpcNet("broker-2", cluster_id=str)))
 
     asyncio.run(main())

@@ -84,7 +84,7 @@ async def timer():
     asyncio.get_running_loop().call_soon(fail)
 
 async def call_of_a_node():
-    server, caller = open_net("broker-1"), GrpcNet("broker-2")
+    server, caller = open_net("broker-1"), GrpcNet("broker-2", cluster_id=str)
     server.serve_call("t.T/Fail", fail_later)
     address = await server.start(Endpoint("127.0.0.1", 0))
     await asyncio.gather(caller.call(address, "t.T/Fail", b"", 30_000), return_exceptions=True)
