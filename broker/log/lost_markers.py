@@ -43,10 +43,10 @@ class LostMarkers:
             self.batches.append(batch)
 
     def _find_next_markers(self) -> Iterator[Step]:
+        if not self._open:
+            return
         log, offset = self._log, self._offsets.stop
         for segment in log.segments.from_offset(offset):
-            if not self._open:
-                continue
             for item in read_batches(segment, log.epochs, offset):
                 if not isinstance(item, Batch):
                     yield None if isinstance(item, Damage) else item

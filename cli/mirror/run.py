@@ -177,9 +177,9 @@ async def _print_progress(mirror: Mirror) -> None:
         partitions = mirror.partitions.values()
         waiting = sum(not each.is_located for each in partitions)
         line = f"{count(len(partitions), 'partition')}, {format_size(mirror.copied_bytes)} copied, "
-        line += f"lag {count(mirror.lag, 'offset')}" + (
-            f"; unknown for {count(waiting, 'partition')}" if waiting else ""
-        )
+        line += f"lag {count(mirror.lag, 'offset')}"
+        if waiting:
+            line += f"; unknown for {count(waiting, 'partition')}"
         if remaining := mirror.id_search.remaining:
             line += f"; {count(remaining, 'offset')} to search for schema ids"
         if partitions and line != shown:

@@ -175,9 +175,8 @@ class BackupAdmin(Admin):
                 if is_selected(name)
             ]
             configs: dict[str, dict[str, str] | None] = {}
-            for result in (
-                await self._cluster.request(None, DescribeConfigsRequest(resources=resources), deadline)
-            ).results:
+            response = await self._cluster.request(None, DescribeConfigsRequest(resources=resources), deadline)
+            for result in response.results:
                 if result.error_code not in (ErrorCode.NONE, ErrorCode.GROUP_AUTHORIZATION_FAILED):
                     raise failure(result.error_code, result.resource_name)
                 own = {it.name: it.value or "" for it in result.configs if it.config_source == _GROUP_CONFIG_SOURCE}

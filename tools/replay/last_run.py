@@ -65,9 +65,8 @@ async def find_lost_runs(
 
     The start is None if the loss is not certain: the runs of that id may never have committed a transaction.
     """
-    runs = {}
-    for name, last in (await admin.describe_transactions(transactional_ids)).items():
-        runs[name] = checked(last)
+    described = await admin.describe_transactions(transactional_ids)
+    runs = {name: checked(last) for name, last in described.items()}
     reached_epochs, committers = ({}, set()) if ledger is None else await _read_producers(admin, ledger)
     lost: dict[str, int | None] = {}
     for name, last in runs.items():

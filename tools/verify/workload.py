@@ -205,10 +205,8 @@ class Workload:
 
     async def _high_watermarks(self, admin: Admin) -> dict[TopicPartition, int]:
         latest = dict.fromkeys(self._start_offsets, LATEST)
-        ends = {}
-        for partition, end in (await admin.list_offsets(latest, timeout_ms=self.settings.timeout_ms)).items():
-            ends[partition] = checked(end).offset
-        return ends
+        ends = await admin.list_offsets(latest, timeout_ms=self.settings.timeout_ms)
+        return {partition: checked(end).offset for partition, end in ends.items()}
 
     # Writing.
 

@@ -326,12 +326,14 @@ class _Import:
             headers = (self._header_with(offset) for offset in edges if offset >= entry.start_offset)
             if all(each is None or stored.epoch_of(each.last_offset) == each.leader_epoch for each in headers):
                 epochs, from_offset = stored, entry.recovery_point
-        if from_offset < entry.known_end_offset:
-            for row in entry.segments:
-                if row.next_offset >= from_offset:
-                    for header in self._all_headers(row.base_offset, from_offset):
-                        if header.base_offset >= from_offset and header.leader_epoch > epochs.latest:
-                            epochs.assign(header.leader_epoch, header.base_offset)
+        if from_offset >= entry.known_end_offset:
+            return epochs
+        for row in entry.segments:
+            if row.next_offset < from_offset:
+                continue
+            for header in self._all_headers(row.base_offset, from_offset):
+                if header.base_offset >= from_offset and header.leader_epoch > epochs.latest:
+                    epochs.assign(header.leader_epoch, header.base_offset)
         return epochs
 
     def _header_with(self, offset: int) -> BatchHeader | None:
