@@ -51,6 +51,8 @@ _HARMLESS: Final = (
 _SECURITY_KEY: Final = re.compile(
     r"(schema\.registry\.)?(use\.|enable\.)?(ssl|tls|sasl|security|basic\.auth|bearer\.auth)(\.|$)"
 )
+#: Kafka Connect, Spark and Spring put these before a client's keys.
+_CLIENT_PREFIX: Final = re.compile(r"^((spring|kafka|producer|consumer|admin|properties)\.)+")
 _SIMILARITY_MIN: Final = 0.85
 #: Java's client has none of these keys.
 _LIBRDKAFKA_KEYS: Final = frozenset({"sasl.username", "sasl.password", *ALIASES})
@@ -122,6 +124,8 @@ def sort_keys(values: Mapping[str, str], *, is_for_tool: bool, file_data: bytes 
             found.ignored.append(name)
         elif (lower := own_name(name.lower().removeprefix("kafka_"))) in KNOWN_KEYS:
             problems.append(f"{name} is not a setting of this client; did you mean {lower}?")
+        elif not is_for_tool and (plain := _hidden_security_key(name, values)):
+            problems.append(f"{name} is not a setting of this client, and may matter for security -> use {plain}")
         elif similar := similar_key(key):
             problems.append(f"{name} is not a setting of this client; did you mean {similar}?")
         elif key.startswith(SECURITY_PREFIXES) or (not is_for_tool and is_security_key(key)):
@@ -131,6 +135,12 @@ def sort_keys(values: Mapping[str, str], *, is_for_tool: bool, file_data: bytes 
     if problems:
         raise ConfigError("\n".join(problems))
     return found
+
+
+def _hidden_security_key(name: str, values: Mapping[str, str]) -> str:
+    """Return the security key behind a prefix, or "". A Connect worker's file repeats its own keys with prefixes."""
+    plain = _CLIENT_PREFIX.sub("", name)
+    return plain if is_security_key(plain) and plain not in _HARMLESS and values.get(plain) != values[name] else ""
 
 
 def _is_key(name: str, value: str, file_data: bytes) -> bool:

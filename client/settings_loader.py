@@ -40,6 +40,8 @@ _PREFIX: Final = "KAFKA_"
 _SIMILARITY_MIN: Final = 0.95
 #: Kubernetes sets these for each Service, such as one that is named kafka-tls.
 _SERVICE_VARIABLE: Final = re.compile(r"_(SERVICE_HOST|PORT)(_|$)")
+#: Credentials of a registry's client that this one cannot use. The registry's server has other SSL variables.
+_UNUSABLE_REGISTRY_VARIABLE: Final = re.compile(r"SCHEMA_REGISTRY_(SSL_(KEY|CERTIFICATE)_LOCATION|BEARER_AUTH_\w+)")
 _REGISTRY_VARIABLES: Final = {
     URL_VARIABLE: REGISTRY_URL,
     LOGIN_VARIABLE: REGISTRY_LOGIN,
@@ -140,6 +142,8 @@ def _of_environment(environment: Mapping[str, str]) -> dict[str, str]:
         if name.startswith(_PREFIX) and _is_for_clients(name)
     }
     for name in variables.keys() - _REGISTRY_VARIABLES.keys():
+        if _UNUSABLE_REGISTRY_VARIABLE.fullmatch(name):
+            raise ConfigError(f"{name} is not a setting of this client, and may matter for security -> remove it")
         if similar := get_close_matches(name, [LOGIN_VARIABLE, AUTHORITY_VARIABLE], n=1, cutoff=_SIMILARITY_MIN):
             raise ConfigError(f"{name} is not a setting of this client; did you mean {similar[0]}?")
     try:

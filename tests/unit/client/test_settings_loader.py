@@ -69,6 +69,16 @@ def test_an_unknown_security_key_in_a_file_is_an_error(file, key):
         load_settings(file(f"{LOGIN}{key}=x"))
 
 
+@pytest.mark.parametrize("prefix", ["producer.", "consumer.", "spring.kafka.producer.properties."])
+def test_a_prefixed_security_key_is_an_error_unless_it_repeats_the_plain_key(file, prefix):
+    line = f"{prefix}security.protocol=SSL\n"
+    for plain in ("", "security.protocol=PLAINTEXT"):
+        with pytest.raises(ConfigError, match=f"{prefix}security.protocol is not a setting"):
+            load_settings(file(line + plain))
+    others = "producer.acks=1\nconfluent.monitoring.interceptor.sasl.mechanism=PLAIN"
+    assert load_settings(file(f"{line}security.protocol=SSL\n{others}")).admin["security_protocol"] == "SSL"
+
+
 def test_another_misspelt_variable_is_a_warning(caplog):
     load_settings(environment={"BOOTSTRAP_SERVERS": "a:1", "KAFKA_AUTO_OFSET_RESET": "latest", "KAFKA_HOME": "/k"})
     assert caplog.messages == ["ignoring KAFKA_AUTO_OFSET_RESET; did you mean KAFKA_AUTO_OFFSET_RESET?"]
@@ -84,6 +94,9 @@ def test_the_environment_gives_client_keys_and_the_registry_and_other_variables_
             "KAFKA_TLS_SERVICE_HOST": "a",
             "KAFKA_TLS_PORT_9093_TCP": "tcp://a:1",
             "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "A:SSL",
+            "SCHEMA_REGISTRY_SSL_KEYSTORE_LOCATION": "/of/the/server.jks",
+            "SCHEMA_REGISTRY_SSL_KEY_PASSWORD": "of the server",
+            "SCHEMA_REGISTRY_BASIC_AUTH_CREDENTIALS_SOURCE": "USER_INFO",
             "SCHEMA_REGISTRY_URL": "http://registry.invalid",
             "SCHEMA_REGISTRY_BASIC_AUTH_USER_INFO": "shop:a:b",
         }
@@ -101,6 +114,9 @@ def test_the_environment_gives_client_keys_and_the_registry_and_other_variables_
         ({"KAFKA_SSL": "true"}, "ssl is not a setting"),
         ({"KAFKA_USE_TLS": "true"}, "may matter for security"),
         ({"SCHEMA_REGISTRY_BASIC_AUTH_USERINFO": "a:b"}, "did you mean SCHEMA_REGISTRY_BASIC_AUTH_USER_INFO"),
+        ({"SCHEMA_REGISTRY_SSL_KEY_LOCATION": "a.key"}, "SSL_KEY_LOCATION is not a setting.*security"),
+        ({"SCHEMA_REGISTRY_SSL_CERTIFICATE_LOCATION": "a.pem"}, "CERTIFICATE_LOCATION is not a setting.*security"),
+        ({"SCHEMA_REGISTRY_BEARER_AUTH_TOKEN": "x"}, "BEARER_AUTH_TOKEN is not a setting.*security"),
         ({"KAFKA_SECURITY_PROTOCOL": "TLS"}, "security.protocol"),
         ({"BLUMFELD_CLIENT_PROPERTIES": "missing.properties"}, "missing.properties cannot be read"),
         ({}, "no schema registry is known"),
