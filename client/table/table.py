@@ -41,6 +41,7 @@ _NEW_TOPIC_MS: Final = 2000
 #: A poll does not return for a transaction's marker, which may be all that is left to load.
 _LOADING_POLL_MS: Final = 20
 _FOLLOWING_POLL_MS: Final = 1000
+_OPEN_RETRIES_MAX: Final = 5
 _RELOAD_BACKOFF_MS_MAX: Final = 10_000
 _ADVICE: Final = "write a valid value or a tombstone for this key"
 
@@ -111,7 +112,7 @@ class Table(TableView[KeyT, ValueT]):
             if self._consumer.is_stopped:
                 raise closed_error("table")
             if self._current is None:
-                await self._load(timeout_ms)
+                await self._load_first(timeout_ms)
                 self._follower.start()
 
     async def close(self) -> None:
@@ -125,7 +126,8 @@ class Table(TableView[KeyT, ValueT]):
 
         It is a broker that has not responded for about five seconds, records that stay unread for that long, as behind
         an open transaction, a missing topic, a denial, a key that cannot be decoded, or a reload, as after the topic
-        was recreated. Meanwhile the table keeps its last values. A table that is not open has trouble too.
+        was recreated. Meanwhile the table keeps its last values, and the trouble ends once it has caught up. A table
+        that is not open has trouble too.
         """
         if self._current is None or self._freshness is None or self._consumer.is_stopped:
             return disconnected(self._topic, "the table is not open", "")
@@ -141,6 +143,16 @@ class Table(TableView[KeyT, ValueT]):
         if self._current is None:
             raise RuntimeError("the table is not open: use it in `async with`, or await its `open()`")
         return self._current
+
+    async def _load_first(self, timeout_ms: int | None) -> None:
+        """Compaction or retention may remove records that the table is about to read."""
+        for _ in range(_OPEN_RETRIES_MAX):
+            try:
+                return await self._load(timeout_ms)
+            except KafkaError as error:
+                if error.code is not ErrorCode.OFFSET_OUT_OF_RANGE:
+                    raise
+        return await self._load(timeout_ms)
 
     async def _load(self, timeout_ms: int | None) -> None:
         consumer, cluster = self._consumer, self._cluster
@@ -164,6 +176,8 @@ class Table(TableView[KeyT, ValueT]):
                     contents.load(each.partition, records)
         contents.finish_loading()
         self._freshness = Freshness(contents, cluster.config.metadata_max_age_ms, cluster.clock.now_ms())
+        if self._outdated is not None:
+            self._freshness.on_trouble(self._outdated, cluster.clock.now_ms())
         self._current, self._outdated = contents, None
         self._warn_of_bad_keys(contents)
 
@@ -203,11 +217,16 @@ class Table(TableView[KeyT, ValueT]):
         end_ms = clock.now_ms() + _FOLLOWING_POLL_MS
         while (remaining_ms := end_ms - clock.now_ms()) > 0:
             contents.apply(await consumer.poll(remaining_ms))
-        metadata = self._cluster.metadata.topics.get(self._topic)
+        metadata, freshness, now_ms = self._cluster.metadata.topics.get(self._topic), self._freshness, clock.now_ms()
+        assert freshness is not None
         if metadata is not None and metadata is not self._assigned:
             self._assign(metadata)
-        assert self._freshness is not None
-        self._freshness.on_applied(consumer.reader.fetcher.statuses(), clock.now_ms())
+            freshness.on_assigned(now_ms)
+        if (trouble := consumer.trouble) is not None:
+            freshness.on_trouble(trouble, now_ms)
+        freshness.on_applied(consumer.reader.fetcher.statuses(), now_ms)
+        if freshness.trouble is not None:
+            self._cluster.request_refresh()
         self._warn_of_bad_keys(contents)
 
     def _warn_of_bad_keys(self, contents: Contents) -> None:

@@ -9,7 +9,11 @@ from hypothesis import strategies as st
 
 from client import ClientError, ConsumerRecord, DeserializationError, Json, Table, TimestampType, sync
 from client.consumer.decoder import RecordDecoder
+from client.consumer.fetcher import FetchStatus
+from client.network.outage import Outage
 from client.table.contents import Contents
+from client.table.freshness import Freshness
+from cluster.ids import TopicPartition
 from cluster.records.record import NewRecord, build_batch
 from tests.unit.client.fake_cluster import FakeCluster
 from tests.unit.client.sync.conftest import fake as fake
@@ -82,6 +86,22 @@ def test_it_does_not_open_without_the_records_behind_an_open_transaction():
         logs[0].last_stable = None
         async with table:
             assert len(table) == 2
+
+    run(scenario)
+
+
+def test_it_opens_although_compaction_removes_records_that_it_is_about_to_load():
+    async def scenario(fake, logs):
+        write(logs[0], tea="1", cake="2")
+        write(logs[0], tea="3", cake="4")
+        logs[0].last_stable = 1
+        table = Table(settings(fake), "prices")
+        opening = asyncio.create_task(table.open())
+        await until(lambda: any(each.position for each in table._consumer.reader.fetcher.statuses().values()))
+        logs[0].start, logs[0].last_stable = 2, None
+        await opening
+        async with table:
+            assert table == {b"tea": b"3", b"cake": b"4"}
 
     run(scenario)
 
@@ -199,6 +219,20 @@ def test_an_open_transaction_that_hides_records_is_trouble(monkeypatch):
 
     monkeypatch.setattr("client.table.freshness.GRACE_MS", 50)
     run(scenario)
+
+
+def test_unread_records_that_an_unclean_election_removes_are_no_trouble():
+    def statuses(high_watermark, now_ms):
+        return {TopicPartition("prices", 0): FetchStatus(3, 0, high_watermark, now_ms, False, None, Outage())}
+
+    freshness = Freshness(Contents(RecordDecoder(None, None, ""), decodes_keys=False), 5000, 0)
+    for now_ms in (1000, 7000):
+        freshness.on_applied(statuses(9, now_ms), now_ms)
+    assert freshness.trouble is not None
+    freshness.on_assigned(8000)
+    for now_ms in (8000, 9000):
+        freshness.on_applied(statuses(3, now_ms), now_ms)
+    assert freshness.trouble is None
 
 
 @pytest.mark.long
