@@ -22,8 +22,9 @@ _BEHIND_MS_MAX: Final = 300_000
 class Freshness:
     """For contents that have just been loaded. A new partition is assigned within `metadata_max_age_ms`."""
 
-    def __init__(self, contents: Contents, metadata_max_age_ms: int, now_ms: int) -> None:
-        self._contents, self._metadata_max_age_ms = contents, metadata_max_age_ms
+    def __init__(self, topic: str, contents: Contents, metadata_max_age_ms: int, now_ms: int, wall_ms: int) -> None:
+        self._topic, self._contents, self._metadata_max_age_ms = topic, contents, metadata_max_age_ms
+        self._wall_ms = wall_ms
         #: The contents have every record that was acknowledged before this time.
         self._complete_ms = now_ms
         self._goal: Mapping[TopicPartition, FetchStatus] = {}
@@ -32,6 +33,11 @@ class Freshness:
         self._assigned_ms = self._goal_assigned_ms = now_ms
         #: The last reason for falling behind, until the table has caught up. Any thread may read it.
         self.trouble: KafkaError | None = None
+
+    def on_wall_clock(self, wall_ms: int) -> None:
+        """The monotonic clock stops while the machine is suspended. Raises as `on_applied` does."""
+        self._check_gap(wall_ms - self._wall_ms)
+        self._wall_ms = wall_ms
 
     def on_assigned(self, now_ms: int) -> None:
         self._assigned_ms = now_ms
@@ -59,9 +65,7 @@ class Freshness:
         complete_ms = min((status.fetched_ms or 0 for status in goal.values()), default=0)
         if complete_ms <= self._complete_ms:
             return
-        if (behind_ms := now_ms - self._complete_ms) > _BEHIND_MS_MAX:
-            reason = f"it was {behind_ms // 1000} s behind, so compaction may have removed tombstones that it lacks"
-            raise timed_out(next(iter(goal)).topic, reason, "")
+        self._check_gap(now_ms - self._complete_ms)
         self._complete_ms = complete_ms
         # Compaction moves a log's start too, so a key would be missing until its newer record is read.
         self._contents.remove_before({each.partition: status.log_start_offset for each, status in goal.items()})
@@ -70,6 +74,11 @@ class Freshness:
         if complete_ms - self._tombstones_aged_ms > self._metadata_max_age_ms + GRACE_MS:
             self._contents.age_tombstones()
             self._tombstones_aged_ms = now_ms
+
+    def _check_gap(self, behind_ms: int) -> None:
+        if behind_ms > _BEHIND_MS_MAX:
+            reason = f"it was {behind_ms // 1000} s behind, so compaction may have removed tombstones that it lacks"
+            raise timed_out(self._topic, reason, "")
 
 
 def _is_behind(status: FetchStatus, goal: FetchStatus) -> bool:

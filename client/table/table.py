@@ -175,9 +175,10 @@ class Table(TableView[KeyT, ValueT]):
                 for each, records in polled.items():
                     contents.load(each.partition, records)
         contents.finish_loading()
-        self._freshness = Freshness(contents, cluster.config.metadata_max_age_ms, cluster.clock.now_ms())
+        now_ms, wall_ms = cluster.clock.now_ms(), cluster.clock.wall_ms()
+        self._freshness = Freshness(self._topic, contents, cluster.config.metadata_max_age_ms, now_ms, wall_ms)
         if self._outdated is not None:
-            self._freshness.on_trouble(self._outdated, cluster.clock.now_ms())
+            self._freshness.on_trouble(self._outdated, now_ms)
         self._current, self._outdated = contents, None
         self._warn_of_bad_keys(contents)
 
@@ -219,6 +220,7 @@ class Table(TableView[KeyT, ValueT]):
             contents.apply(await consumer.poll(remaining_ms))
         metadata, freshness, now_ms = self._cluster.metadata.topics.get(self._topic), self._freshness, clock.now_ms()
         assert freshness is not None
+        freshness.on_wall_clock(clock.wall_ms())
         if metadata is not None and metadata is not self._assigned:
             self._assign(metadata)
             freshness.on_assigned(now_ms)

@@ -225,7 +225,7 @@ def test_unread_records_that_an_unclean_election_removes_are_no_trouble():
     def statuses(high_watermark, now_ms):
         return {TopicPartition("prices", 0): FetchStatus(3, 0, high_watermark, now_ms, False, None, Outage())}
 
-    freshness = Freshness(Contents(RecordDecoder(None, None, ""), decodes_keys=False), 5000, 0)
+    freshness = Freshness("prices", Contents(RecordDecoder(None, None, ""), decodes_keys=False), 5000, 0, 0)
     for now_ms in (1000, 7000):
         freshness.on_applied(statuses(9, now_ms), now_ms)
     assert freshness.trouble is not None
@@ -249,6 +249,20 @@ def test_a_tombstone_that_is_compacted_away_during_a_long_outage_removes_its_key
 
     monkeypatch.setattr("client.network.outage.GRACE_MS", 600)
     monkeypatch.setattr("client.table.freshness._BEHIND_MS_MAX", 500)
+    run(scenario)
+
+
+def test_a_tombstone_that_is_compacted_away_while_the_machine_is_suspended_removes_its_key(monkeypatch):
+    async def scenario(fake, logs):
+        write(log := logs[0], cake="1", tea="2")
+        async with Table(settings(fake), "prices") as table:
+            write(log, tea=None, jam="3")
+            del log.batches[1:3]
+            clock = type(table._cluster.clock)
+            wall_ms = clock.wall_ms
+            monkeypatch.setattr(clock, "wall_ms", lambda self: wall_ms(self) + 2 * 86_400_000)
+            await until(lambda: table == {b"cake": b"1", b"jam": b"3"} and table.trouble is None)
+
     run(scenario)
 
 
