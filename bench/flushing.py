@@ -6,6 +6,7 @@ internal topics. The four take turns in rotating order, and each figure is the m
 
 import argparse
 import os
+import signal
 import subprocess
 import sys
 import time
@@ -19,12 +20,14 @@ import plan
 import toolchain
 from clusters import NODES, BlumfeldServers, Cluster, Kafka
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType
+from results import COMPILING, COMPILING_MAX, Figures, rounded
 from turns import in_turn
 from workloads import WITH_TLS, Application, Workload
 
 PICKED = "app-50-callers,app-1-caller,app-200b,app-2kb,app-100-partitions,whole-commits,whole-jobs"
 _CALLERS_ON_1000 = Application("callers-on-1000", "50 waiting clients, 1,000 partitions", ("-callers=50",), 1000)
 _RUN_S = 2.5
+_WARM_UP_RUN_S = 10
 _SETTINGS = {"log.segment.delete.delay.ms": "1000"}
 
 
@@ -37,27 +40,39 @@ def set_flushing(cluster: Cluster, *, is_on: bool) -> None:
         admin.incremental_alter_configs([resource])[resource].result(30)
 
 
-def rate(cluster: Cluster, workload: Workload, seconds: float, *, is_flushed: bool) -> float:
+def measure(cluster: Cluster, workload: Workload, seconds: float, *, is_flushed: bool) -> Figures:
     clusters.wait_for_removals(cluster)
     set_flushing(cluster, is_on=is_flushed)
     figures = workload.run(cluster, seconds)
     print(f"{workload.name}, {cluster.name}, flushed={is_flushed}: {figures}", file=sys.stderr, flush=True)
-    return figures.get("records_s") or figures["operations_s"]
+    return figures
+
+
+def warm_up(cluster: Cluster, workload: Workload, limit_s: float) -> None:
+    """Run with and without flushing until no JIT compiler is busy."""
+    end_s = time.monotonic() + limit_s
+    share = measure(cluster, workload, 1, is_flushed=True).get(COMPILING, 0)
+    while share >= COMPILING_MAX and time.monotonic() < end_s:
+        runs = [measure(cluster, workload, _WARM_UP_RUN_S, is_flushed=each) for each in (True, False)]
+        share = max(each[COMPILING] for each in runs)
+
+
+def cell(runs: list[Figures]) -> str:
+    rates = [each.get("records_s") or each["operations_s"] for each in runs]
+    share = median(each.get(COMPILING, 0) for each in runs)
+    remark = f", {share:.0%} compiling" if share >= COMPILING_MAX else ""
+    return f"{rounded(median(rates))} ({rounded(min(rates))} to {rounded(max(rates))}){remark}"
 
 
 def compare(running: list[Cluster], workload: Workload, rounds: int, warm_up_s: float) -> None:
-    """Print a row. Only Apache Kafka, which comes last, needs more than one run to warm up."""
-    started_s = time.monotonic()
+    """Print a row."""
     for cluster in running:
-        rate(cluster, workload, 1, is_flushed=True)
-    while len(running) > 1 and (left_s := warm_up_s - (time.monotonic() - started_s)) > 0:
-        rate(running[-1], workload, min(max(left_s, _RUN_S), 10), is_flushed=False)
-    rates: dict[tuple[int, bool], list[float]] = {each: [] for each in product(range(len(running)), (True, False))}
+        warm_up(cluster, workload, warm_up_s)
+    runs: dict[tuple[int, bool], list[Figures]] = {each: [] for each in product(range(len(running)), (True, False))}
     for number in range(rounds):
-        for place, is_flushed in in_turn(rates, number):
-            rates[place, is_flushed].append(rate(running[place], workload, _RUN_S, is_flushed=is_flushed))
-    cells = [f"{median(each):,.0f} ({min(each):,.0f} to {max(each):,.0f})" for each in rates.values()]
-    print(f"| {workload.about} | {' | '.join(cells)} |", flush=True)
+        for place, is_flushed in in_turn(runs, number):
+            runs[place, is_flushed].append(measure(running[place], workload, _RUN_S, is_flushed=is_flushed))
+    print(f"| {workload.about} | {' | '.join(map(cell, runs.values()))} |", flush=True)
 
 
 def slow_syncs(delay_ms: int) -> None:
@@ -72,11 +87,13 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--pick", default=PICKED, help=f"some of: {', '.join(workloads)}")
     parser.add_argument("--rounds", type=int, default=4)
-    parser.add_argument("--warm-up", type=float, default=60, help="seconds for each workload")
+    parser.add_argument("--warm-up", type=float, default=150, help="the most seconds for each workload")
     parser.add_argument("--sync-ms", type=int, default=0, help="added to each sync")
     parser.add_argument("--tls", action="store_true")
     parser.add_argument("--alone", action="store_true", help="leave out Apache Kafka")
     options = parser.parse_args()
+    # The nodes are stopped only at the end of `with`.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     toolchain.provide(with_kafka=not options.alone, with_librdkafka=False)
     if options.sync_ms:
         slow_syncs(options.sync_ms)
