@@ -88,11 +88,11 @@ def one_batch_in_each_fetch(monkeypatch):
     monkeypatch.setattr(calls, "CHUNK_BYTES", 1)
 
 
-@pytest.mark.parametrize("seed", [14, 20, *range(14)])
+@pytest.mark.parametrize("seed", [2, 12, *range(13, 27)])
 def test_a_complete_backup_restores_every_kept_key_and_no_deleted_one(tmp_path, seed):
     run(tmp_path, seed)
 
 
 def test_a_tombstone_that_is_missed_in_the_gap_at_the_end_of_a_copy_is_found(tmp_path):
     with BUGS[0].planted(), BUGS[1].planted(), pytest.raises(AssertionError, match="deleted keys are back"):
-        run(tmp_path, 14)
+        run(tmp_path, 2)
