@@ -9,6 +9,7 @@ from collections import Counter
 from contextlib import contextmanager
 from unittest.mock import patch
 
+from client.consumer.run.worker import Worker
 from client.network import connection
 
 _PACKAGES = ("cli.", "client.", "cluster.", "node.", "testkit.", "tools.")
@@ -43,7 +44,7 @@ class Work:
             return buffers
 
         previous = sys.gettrace(), threading.gettrace()
-        with patch.object(connection, "encode_request", encode):
+        with patch.object(connection, "encode_request", encode), self._counted_once(Worker, "_check_health"):
             sys.settrace(on_call)
             threading.settrace(on_call)
             try:
@@ -51,6 +52,22 @@ class Work:
             finally:
                 sys.settrace(previous[0])
                 threading.settrace(previous[1])
+
+    @contextmanager
+    def _counted_once(self, owner, name):
+        """Count only the most work of one call of a periodic method, whose number of calls measures the time."""
+        method, most = getattr(owner, name), Counter()
+
+        def call(instance):
+            before = self.lines.copy()
+            method(instance)
+            added = self.lines - before
+            self.lines.subtract(added)
+            most.update(added - most)
+
+        with patch.object(owner, name, call):
+            yield
+        self.lines.update(most)
 
 
 def _line_counter(lines, name):
