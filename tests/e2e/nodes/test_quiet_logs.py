@@ -10,8 +10,8 @@ from tests.e2e.releases.stored import run_command
 
 #: A long lease, so that a busy machine fences no broker.
 SETTINGS = {"broker.session.timeout.ms": "20000"}
-#: What a busy machine rightly causes.
-_OF_THE_MACHINE = re.compile("the event loop has been stalled|a sync is slow")
+#: What a busy machine rightly causes. That includes a stall whose own CPU time is below the limit of 0.25 s.
+_OF_THE_MACHINE = re.compile(r"the event loop has been stalled|a sync is slow|used the CPU for 0\.([01]|2[0-4])")
 
 
 def use_every_coordinator(cluster):
