@@ -117,7 +117,7 @@ class PySyncObjQuorum:
         #: Runs while a sync is in progress.
         self._wait_timer: Timer | None = None
         self._faster_nodes: frozenset[int] = frozenset()
-        #: Those of the proposals, as an ordered set.
+        #: The futures that wait for proposals, as an ordered set.
         self._waiters: dict[asyncio.Future[None], None] = {}
         self._is_stopping = False
         self._ended = asyncio.Event()
