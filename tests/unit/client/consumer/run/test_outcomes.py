@@ -689,7 +689,7 @@ def test_reading_a_long_backlog_without_visible_records_is_no_trouble(fetch_s):
     """Compaction has emptied these batches. Markers and aborted records also move the position without a record."""
 
     async def scenario(fake):
-        def read_slowly(offset):
+        def read_slowly(offset, _end):
             return build_empty_batch(offset, offset + 1, 0) if offset <= (loop.time() - began_s) / fetch_s else b""
 
         shop, loop = Shop(fake, "run"), asyncio.get_running_loop()
@@ -698,7 +698,7 @@ def test_reading_a_long_backlog_without_visible_records_is_no_trouble(fetch_s):
         async with shop.working({"fetch_max_wait_ms": 200}) as consumer:
             assert await shop.troubles(40) == {False}
             assert 0 < consumer.health().partitions[A].lag < 990
-            log.read = lambda _offset: b""
+            log.read = lambda _offset, _end: b""
             await asyncio.sleep(32)
             assert "records are waiting" in str(consumer.trouble)
 
