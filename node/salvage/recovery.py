@@ -3,6 +3,7 @@
 These operations run while the node is stopped. Logs and metadata are renamed, never deleted.
 """
 
+import logging
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -151,6 +152,12 @@ def _replayed_entries(disk: Disk) -> Iterator[tuple[StoredLog, LogEntry]]:
     is_earlier = importer.is_of_earlier_release(disk)
     catalog, clean_epoch = None if is_earlier else read_copies(disk)[0], None
     is_whole = replay_journal(disk, None if catalog is None else catalog.logs)
+    if not is_whole:
+        logging.getLogger(__name__).warning(
+            "warning: %s is missing or corrupt, so the logs may lack their newest acknowledged records -> give "
+            "`blumfeld salvage records` the directories of the other nodes too",
+            disk.full_path(names.JOURNAL),
+        )
     with suppress(ValueError):
         clean_epoch = parse_clean_shutdown(read_optional_file(disk, names.CLEAN_SHUTDOWN, 4096) or b"")
     hints = importer.read_hints(disk, clean_epoch, is_earlier=is_earlier) if catalog is None else {}

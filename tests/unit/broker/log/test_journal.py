@@ -401,14 +401,22 @@ def test_only_a_crash_leaves_a_journal_and_a_line_that_earlier_releases_refuse(t
 
 
 @pytest.mark.parametrize("has_meta", [True, False])
-def test_salvage_replays_the_journal(tmp_path, has_meta):
+def test_salvage_replays_the_journal(tmp_path, has_meta, caplog):
     disk = crashed_with_journal(tmp_path).directory.disk
     if not has_meta:
         disk.unlink(names.META_PROPERTIES)
     (stray,) = reset_node(disk)
     with open_stray(tmp_path / stray, PARTITION) as log:
         assert [b"acknowledged" in bytes(batch.data) for batch in log.read()] == [True]
-    assert not disk.exists(names.JOURNAL)
+    assert (disk.exists(names.JOURNAL), caplog.messages) == (False, [])
+
+
+def test_salvage_reports_a_corrupt_journal(tmp_path, caplog):
+    disk = crashed_with_journal(tmp_path).directory.disk
+    (tmp_path / names.JOURNAL).write_bytes(bytes(SIZE_BYTES_MIN))
+    reset_node(disk)
+    (message,) = caplog.messages
+    assert f"{tmp_path / names.JOURNAL} is missing or corrupt" in message
 
 
 def test_a_record_cannot_pass_for_a_round():
