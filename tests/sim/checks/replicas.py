@@ -33,14 +33,14 @@ def stored_entry(medium: Medium, name):
 def journaled_writes(medium: Medium):
     """Return the position and the data of the writes to each path that the durable content of the journal has."""
     meta, journal = (medium.root.durable.get(name) for name in (names.META_PROPERTIES, names.JOURNAL))
-    if meta is None or journal is None:
+    if not (isinstance(meta, Inode) and isinstance(journal, Inode)):
         return {}
     return _writes_by_path(meta, journal, journal.changes - len(journal.pending))
 
 
 @lru_cache(maxsize=8)
 def _writes_by_path(meta: Inode, journal: Inode, _synced_changes: int):
-    by_path = {}
+    by_path: dict[str, list[tuple[int, bytes]]] = {}
     if (journal_id := parse_meta_properties(bytes(meta.durable)).journal_id) is not None:
         for path, position, data in parse_journal(journal_id, bytes(journal.durable)).writes:
             by_path.setdefault(path, []).append((position, data))
