@@ -30,6 +30,7 @@ from usage import cpu_s, memory_mb, processes_of
 from broker.api.discovery.metadata import _ResponseBuilder
 from broker.clocks import AgreedTime
 from broker.log.config import LogConfig
+from broker.log.deletion.policy import scratch_policy
 from broker.log.log_dir import LogDir, open_log_dir
 from broker.log.partition_log import PartitionLog
 from client.admin.admin import Admin, NewTopic
@@ -425,7 +426,12 @@ def measure_segments(directory: str, count: int, segment_mb: int) -> None:
 
 def _open(root: str) -> LogDir:
     return open_log_dir(
-        HostDisk(root), cluster_id="c", node_id=1, new_directory_id=Uuid(b"d" * 16), on_catalog_failure=print
+        HostDisk(root),
+        cluster_id="c",
+        node_id=1,
+        new_directory_id=Uuid(b"d" * 16),
+        on_catalog_failure=print,
+        policy=scratch_policy(),
     )
 
 

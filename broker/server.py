@@ -16,6 +16,7 @@ from broker.assembly.process import BrokerProcess
 from broker.assembly.replication import ReplicationParts
 from broker.assembly.services import ServiceParts
 from broker.clocks import AgreedClock
+from broker.log.deletion.policy import DeletionPolicy
 from broker.log.log_dir import LogDir, WrongDirectory, open_log_dir
 from broker.log.partition_log import PartitionLog
 from broker.maintenance.deleted_records import DeletedRecords
@@ -157,11 +158,11 @@ class BrokerServer:
                 node_id=self._config.node_id,
                 new_directory_id=process.rng.uuid(),
                 on_catalog_failure=self._on_catalog_failure,
+                policy=self._deletion_policy(),
             )
         except WrongDirectory as error:
             raise StartRefused(f"log directory {self._config.log_dir}: {error}") from None
         self._logs = logs
-        DeletedRecords(logs.files, self._clock, process.properties).start_watching()
         load_logs(logs, process.configs, self._config.log_dir)
         create_journal(logs, process.rng.uuid(), process.properties.integer("blumfeld.journal.bytes"))
         identity = BrokerIdentity(
@@ -282,14 +283,40 @@ class BrokerServer:
             process.spawner.spawn(task, name)
         return replication.link
 
+    def _deletion_policy(self) -> DeletionPolicy:
+        process = self._process
+
+        def segments_bytes_max() -> int | None:
+            if self._replicas is None or self._replicas.image.offset < 0:
+                return None
+            # A full disk may need more free space to resume than these segments would leave.
+            return 0 if self._replicas.is_disk_full else process.live.integer("blumfeld.deleted.segments.bytes")
+
+        def may_write_notes() -> bool:
+            return self._replicas is not None and self._replicas.image.offset >= 0 and not self._replicas.is_disk_full
+
+        return DeletionPolicy(
+            wall_ms=self._clock.wall_ms,
+            rescued_bytes_max=process.properties.integer("blumfeld.deleted.records.bytes"),
+            rescued_ms=process.properties.integer("blumfeld.deleted.records.ms"),
+            segments_bytes_max=segments_bytes_max,
+            may_write_notes=may_write_notes,
+            on_deletion=DeletedRecords(self._clock).on_deletion,
+            on_erasure=lambda: self._maintenance_parts().erasures.save_soon(),
+            ask_others=lambda: self._maintenance_parts().erasures.read_soon(),
+        )
+
     def _on_catalog_failure(self, error: OSError) -> None:
         """While the logs are loaded, the caller of the commit gets the error, and the start fails."""
         if self._replicas is not None:
             self._process.storage.on_error(error)
 
     def _on_repair_needed(self, partition_log: PartitionLog) -> None:
+        self._maintenance_parts().repair.note(partition_log)
+
+    def _maintenance_parts(self) -> MaintenanceParts:
         assert self._maintenance is not None, "replicas are opened only after _assemble"
-        self._maintenance.repair.note(partition_log)
+        return self._maintenance
 
     def _dynamic_configs(self) -> Mapping[str, str]:
         """Return the dynamic configs of this broker."""

@@ -19,9 +19,7 @@ class MaintenanceParts:
         self._process = process
         self._replicas = replicas
         self._restarts = restarts
-        self._segment_keeper = SegmentKeeper(
-            logs.files, clock, self._deleted_segments_bytes_max, lambda: replicas.is_disk_full
-        )
+        self._segment_keeper = SegmentKeeper(logs.files, clock)
         self.erasures = ErasureExchange(
             broker_id=config.node_id,
             files=logs.files,
@@ -66,11 +64,3 @@ class MaintenanceParts:
         yield "full-disk", self._full_disk.run()
         yield "disk-watchdog", self._restarts.restart_after_hang()
         yield from self.logs.tasks()
-
-    def _deleted_segments_bytes_max(self) -> int | None:
-        """Return None while the metadata is unknown."""
-        replicas = self._replicas
-        if replicas.image.offset < 0:
-            return None
-        # A full disk may need more free space to resume than these segments would leave.
-        return 0 if replicas.is_disk_full else self._process.live.integer("blumfeld.deleted.segments.bytes")

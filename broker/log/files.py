@@ -10,6 +10,7 @@ from contextlib import suppress
 from typing import Final, NamedTuple
 
 from broker.log.deletion.deleted_segments import DeletedSegments
+from broker.log.deletion.policy import DeletionPolicy
 from broker.log.deletion.rescue import Rescue
 from broker.log.journal.journal import Journal
 from broker.log.syncs import SyncFailed
@@ -32,9 +33,10 @@ class _Change(NamedTuple):
 class FileCache:
     """The open files of one disk, by path. Do not keep a file from `get`: the next `get` may close it."""
 
-    def __init__(self, disk: Disk, capacity: int = OPEN_FILES_MAX) -> None:
+    def __init__(self, disk: Disk, policy: DeletionPolicy, capacity: int = OPEN_FILES_MAX) -> None:
         assert capacity >= 4
         self.disk = disk
+        self.policy = policy
         self._capacity = capacity
         self._files: OrderedDict[str, File] = OrderedDict()
         #: For each directory, the deferred changes whose outcome has not been seen yet, oldest first.
@@ -46,10 +48,8 @@ class FileCache:
         #: Called at each append, while that policy waits for one.
         self.on_append: Callable[[], None] | None = None
         self.journal = Journal(disk)
-        self.deleted_segments = DeletedSegments(disk)
-        self.rescue = Rescue(disk, lambda: self.deleted_segments.size_bytes)
-        #: Called with a sentence about each deletion of records, and one about their copy if they needed one.
-        self.on_deletion: Callable[[str, str], None] = lambda deletion, copy: None
+        self.deleted_segments = DeletedSegments(disk, policy)
+        self.rescue = Rescue(disk, policy, lambda: self.deleted_segments.size_bytes)
 
     def __len__(self) -> int:
         return len(self._files)

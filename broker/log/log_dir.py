@@ -31,6 +31,7 @@ from broker.log.checkpoints import (
 )
 from broker.log.config import LogConfig
 from broker.log.deletion.deleted_segments import move_segments
+from broker.log.deletion.policy import DeletionPolicy
 from broker.log.files import FileCache, LeftBehind
 from broker.log.journal.replay import replay_journal
 from broker.log.opening import importer
@@ -86,7 +87,13 @@ class LogDir:
     """Created by `open_log_dir`. Holds the directory lock until `close`."""
 
     def __init__(
-        self, disk: Disk, lock: File, meta: MetaProperties, found: _Found, on_failure: Callable[[OSError], None]
+        self,
+        disk: Disk,
+        lock: File,
+        meta: MetaProperties,
+        found: _Found,
+        on_failure: Callable[[OSError], None],
+        policy: DeletionPolicy,
     ) -> None:
         self.disk = disk
         self.meta = meta
@@ -116,7 +123,7 @@ class LogDir:
         #: Directories that are named like logs, but are not in the catalog. They stay as they are until `claim`.
         self.unlisted: dict[TopicPartition, importer.Hints] = {}
         self._lock = lock
-        self.files = FileCache(disk)
+        self.files = FileCache(disk, policy)
         #: For each new log whose files a job creates, its topic id and that job, which returns the logs it has made.
         self._prepared: dict[TopicPartition, tuple[Uuid, Job[set[TopicPartition]]]] = {}
         self._closed = False
@@ -465,7 +472,13 @@ def _following_id(topic_id: Uuid, distance: int) -> Uuid:
 
 
 def open_log_dir(
-    disk: Disk, *, cluster_id: str, node_id: int, new_directory_id: Uuid, on_catalog_failure: Callable[[OSError], None]
+    disk: Disk,
+    *,
+    cluster_id: str,
+    node_id: int,
+    new_directory_id: Uuid,
+    on_catalog_failure: Callable[[OSError], None],
+    policy: DeletionPolicy,
 ) -> LogDir:
     """Lock and open the root directory of `disk`. An empty directory gets the id `new_directory_id`.
 
@@ -479,7 +492,7 @@ def open_log_dir(
         # An earlier process may have died between renaming or deleting a file and syncing the directory.
         disk.fsync_dir(names.ROOT)
         meta = claim_directory(disk, cluster_id, node_id, new_directory_id)
-        return LogDir(disk, lock, meta, _read_directory(disk), on_catalog_failure)
+        return LogDir(disk, lock, meta, _read_directory(disk), on_catalog_failure, policy)
     except BaseException:
         lock.close()
         raise

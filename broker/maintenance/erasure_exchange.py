@@ -59,8 +59,10 @@ class ErasureExchange:
         #: The number of requests that have waited for a write, and how many of them a write has served.
         self._request_count = self._served_count = 0
         self._waiters: list[Wakeup] = []
-        erasures.on_change, erasures.ask_others = self._changed.set, self._read_soon
         net.serve_call(READ_ERASURES, self._serve)
+
+    def save_soon(self) -> None:
+        self._changed.set()
 
     async def save(self) -> None:
         failure = None
@@ -113,7 +115,7 @@ class ErasureExchange:
                 await asyncio.gather(*(self._ask(each) for each in others if not each.fenced))
                 await self._clock.sleep_ms(PAUSE_MS)
 
-    def _read_soon(self) -> None:
+    def read_soon(self) -> None:
         self._erasures.may_be_outdated = True
         self._reading_due.set()
 
@@ -127,7 +129,7 @@ class ErasureExchange:
             response = ReadErasuresResponse.FromString(encoded)
             for each in response.erasures:
                 if len(each.topic_id) == 16:
-                    self._erasures.add(TopicIdPartition(Uuid(each.topic_id), each.partition), each.offset)
+                    self._segments.add_erasure(TopicIdPartition(Uuid(each.topic_id), each.partition), each.offset)
             self._read[broker.broker_id] = broker.incarnation_id, response.sequence
 
     async def _serve(self, caller: str, encoded: bytes) -> bytes:

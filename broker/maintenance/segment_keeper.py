@@ -37,15 +37,13 @@ _PAUSE_MS_MAX: Final = 10_000
 
 
 class SegmentKeeper:
-    """The constructor blocks. While `bytes_max` returns None, no segment is set aside, and the size has no limit."""
+    """The constructor blocks."""
 
-    def __init__(
-        self, files: FileCache, clock: Clock, bytes_max: Callable[[], int | None], is_disk_full: Callable[[], bool]
-    ) -> None:
+    def __init__(self, files: FileCache, clock: Clock) -> None:
         self._disk = disk = files.disk
         self._segments = segments = files.deleted_segments
         self._clock = clock
-        self._bytes_max = bytes_max
+        self._policy = files.policy
         self._sizes: dict[DeletedSegment, int] = {}
         #: The segments whose files are known to have no batch below their first offset.
         self._blanked: set[DeletedSegment] = set()
@@ -64,8 +62,6 @@ class SegmentKeeper:
             notes = read_notes(disk) if disk.is_dir(DELETED_SEGMENTS) else []
             segments.running_ms = read_running_ms(disk, [*self._sizes, *notes])
             self._notes_due_ms = 0 if notes else None
-        segments.is_enabled, segments.wall_ms = lambda: bool(bytes_max()), clock.wall_ms
-        segments.may_write_notes = lambda: bytes_max() is not None and not is_disk_full()
 
     async def run(self, is_short_of_space: Callable[[], bool] = bool) -> None:
         segments = self._segments
@@ -91,15 +87,16 @@ class SegmentKeeper:
         return path not in self._failed
 
     async def _check_rescued(self, *, is_short_of_space: bool) -> None:
-        disk, rescue, now_ms = self._disk, self._rescue, self._clock.now_ms()
+        disk, rescue, policy, now_ms = self._disk, self._rescue, self._policy, self._clock.now_ms()
         if rescue.has_new_files:
             rescue.has_new_files = False
             sizes, known, self._rescued = await disk.start(partial(list_rescued, disk)).wait(), self._rescued, {}
             for file, size in sizes.items():
                 # The wall clock counts once for each file, so that a later jump of that clock removes nothing.
                 age_ms = max(self._clock.wall_ms() - file.wall_ms, 0)
-                self._rescued[file] = size, known[file][1] if file in known else now_ms + rescue.kept_ms - age_ms
-        excess_bytes = sum(size for size, _ in self._rescued.values()) - (0 if is_short_of_space else rescue.bytes_max)
+                self._rescued[file] = size, known[file][1] if file in known else now_ms + policy.rescued_ms - age_ms
+        bytes_max = 0 if is_short_of_space else policy.rescued_bytes_max
+        excess_bytes = sum(size for size, _ in self._rescued.values()) - bytes_max
         for file, (size, expiry_ms) in tuple(self._rescued.items()):
             if (is_expired := expiry_ms <= now_ms) or excess_bytes > 0 or len(self._rescued) > FILES_MAX:
                 await disk.start(partial(unlink_present, disk, [file.path])).wait()
@@ -120,7 +117,8 @@ class SegmentKeeper:
             # Wait for the appends. The sync itself must not hold up the other changes of files.
             await disk.start_in_order(lambda: None).wait()
             await disk.start(partial(sync_notes, disk)).wait()
-        if self._notes_due_ms is not None and self._notes_due_ms <= segments.running_ms and segments.may_write_notes():
+        is_due = self._notes_due_ms is not None and self._notes_due_ms <= segments.running_ms
+        if is_due and self._policy.may_write_notes():
             self._notes_due_ms = segments.running_ms + HOUR_MS
             if not await disk.start_in_order(partial(forget_notes, disk, segments.running_ms - KEPT_MS)).wait():
                 self._notes_due_ms = None
@@ -140,7 +138,7 @@ class SegmentKeeper:
             segments.size_bytes = sum(self._sizes.values())
         sequence, self._sequence = self._sequence, segments.erasures.sequence
         await self._erase(tuple(new if sequence == self._sequence else self._sizes))
-        usage, bytes_max = await disk.start(partial(_usage, disk)).wait(), self._bytes_max()
+        usage, bytes_max = await disk.start(partial(_usage, disk)).wait(), self._policy.segments_bytes_max()
         is_large = len(self._sizes) > FILES_MAX or (bytes_max is not None and segments.size_bytes > bytes_max)
         if is_due or is_large or usage.is_short:
             decide = partial(surplus, dict(self._sizes), segments.running_ms, bytes_max, usage)

@@ -69,7 +69,9 @@ class Reader:
         cluster.subscribe(self._on_metadata)
         self.commits = Commits(cluster, config, progress, self.last, self.changed.set)
         committed = self.commits.look_up if config.group_id else None
-        self.fetch_loop = FetchLoop(cluster, config, fetcher, self.isolation_level, committed, self.changed.set)
+        self.fetch_loop = FetchLoop(
+            cluster, config, fetcher, self.isolation_level, committed, self.changed.set, progress.on_reset
+        )
         self.rebalances = Rebalances(
             cluster,
             config,

@@ -16,7 +16,6 @@ from client.network.retry import Deadline
 from client.producer.accumulator import ChooseCompression
 from client.producer.encoder import RecordEncoder
 from client.producer.intake import Intake, Partitioner, check_still_open
-from client.producer.sender import Sender
 from client.producer.transaction_session import TransactionSession
 from client.producer.transactions import Phase, Transactions, TransactionSettings
 from cluster.config.values import ConfigError
@@ -48,9 +47,8 @@ class Writer:
                     retry_backoff_ms=config.retry_backoff_ms,
                 )
             )
-        self.sender = Sender(cluster, config, self.transactions, choose_compression)
-        self.sender.tracing = encoder.tracing
-        self.intake = Intake(cluster, config, encoder, self.sender, self.transactions, partitioner)
+        self.intake = Intake(cluster, config, encoder, self.transactions, partitioner, choose_compression)
+        self.sender = self.intake.sender
         #: The open batches, if they can take the arguments of `send` as they are.
         self.plain_batches = self.sender.open_batches.by_topic if self.intake.skips_prepare else {}
         self.has_aborted_to_close = False

@@ -12,6 +12,7 @@ from broker.log.catalog.edits import Contents
 from broker.log.catalog.entry import EMPTY, Damage, LogEntry
 from broker.log.checkpoints import CHECKPOINT_SIZE_MAX, parse_epochs
 from broker.log.config import LogConfig
+from broker.log.deletion.policy import scratch_policy
 from broker.log.files import FileCache
 from broker.log.log_dir import read_stray_entry
 from broker.log.opening import importer
@@ -114,7 +115,8 @@ class StrayLog:
                     is_broken |= batch.position > position
                     if batch.header.base_offset > offset:
                         has_gaps |= not is_broken
-                        yield from [Unavailable(offset, batch.header.base_offset)] if is_broken else ()
+                        if is_broken:
+                            yield Unavailable(offset, batch.header.base_offset)
                     if batch.header.next_offset > offset:
                         yield batch
                         offset = batch.header.next_offset
@@ -129,7 +131,7 @@ class StrayLog:
 def open_stray(directory: Path, partition: TopicPartition) -> Iterator[StrayLog]:
     with (
         scratch_copy(directory, names.partition_directory(partition)) as disk,
-        closing(FileCache(disk)) as files,
+        closing(FileCache(disk, scratch_policy())) as files,
         closing(StrayLog(disk, files, partition)) as log,
     ):
         yield log

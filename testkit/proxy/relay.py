@@ -10,7 +10,7 @@ from collections import OrderedDict
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 from cluster.errors import ErrorCode
 from cluster.ids import Uuid
@@ -39,15 +39,21 @@ _ADDRESS_FIELDS: Final = {
 }
 
 
+class Observer(Protocol):
+    #: Says which requests no fault applies to.
+    is_exempt: Callable[[Call], bool]
+
+    def on_request(self, call: Call, fault: Fault | None) -> None:
+        """See a request, with its fault, before the broker does."""
+
+
 class Proxy:
     """A TCP proxy with one port for each broker, which applies `faults` to the requests that pass."""
 
     def __init__(self) -> None:
         self.faults = Faults()
-        #: Sees each request, with its fault, before the broker does.
-        self.on_request: Callable[[Call, Fault | None], None] = lambda call, fault: None
-        #: Says which requests no fault applies to.
-        self.is_exempt: Callable[[Call], bool] = lambda call: False
+        #: The current trial of `run --chaos`, if any.
+        self.observer: Observer | None = None
         #: A client learns each id from a Metadata response, and so does the proxy.
         self.topic_names: OrderedDict[Uuid, str] = OrderedDict()
         self._ports: dict[int, int] = {}
@@ -58,6 +64,14 @@ class Proxy:
     def has_clients(self) -> bool:
         """A client that has gone counts until the broker has handled its last write or commit."""
         return any(each.is_open or each.is_storing for each in self._connections)
+
+    def fault_for(self, call: Call) -> Fault | None:
+        """Select the fault of a request, and tell the observer."""
+        if self.observer is None:
+            return self.faults.select(call)
+        fault = None if self.observer.is_exempt(call) else self.faults.select(call)
+        self.observer.on_request(call, fault)
+        return fault
 
     def remember_topic(self, topic_id: Uuid, name: str) -> None:
         """At the limit, forget the topic that no Metadata response has listed for the longest time."""
@@ -140,8 +154,7 @@ class _Connection:
             call.topics = self._session_topics = call.topics.union(
                 self._session_topics if call.is_incremental_fetch else ()
             )
-        fault = None if self._proxy.is_exempt(call) else self._proxy.faults.select(call)
-        self._proxy.on_request(call, fault)
+        fault = self._proxy.fault_for(call)
         if fault is None:
             return await self._forward(call, request)
         if fault.action == "refuse" and call.is_incremental_fetch:

@@ -49,7 +49,7 @@ class SinkRelay:
     def __init__(self) -> None:
         self.faults: list[SinkFault] = []
         #: Sees each request, with the name of its sink and its fault, before the sink does.
-        self.on_request: Callable[[str, Request, SinkFault | None], None] = lambda sink, request, fault: None
+        self.observer: Callable[[str, Request, SinkFault | None], None] | None = None
         #: Why the last connection to a sink has failed, if it has.
         self.connect_error = ""
         self._servers: list[asyncio.Server] = []
@@ -58,6 +58,13 @@ class SinkRelay:
     @property
     def is_holding(self) -> bool:
         return any(each.is_holding for each in self._connections)
+
+    def fault_for(self, sink: str, request: Request) -> SinkFault | None:
+        """Select the fault of a request, and tell the observer."""
+        fault = next((each for each in self.faults if each.matches(sink, request)), None)
+        if self.observer is not None:
+            self.observer(sink, request, fault)
+        return fault
 
     async def listen(self, host: str, port: int, sink: str = "") -> int:
         """Return a new port that leads to this address. Raises OSError."""
@@ -143,8 +150,7 @@ class _Connection:
             while self._waiting:
                 request = self._waiting.popleft()
                 data = request.data
-                fault = next((each for each in self._relay.faults if each.matches(self._sink, request)), None)
-                self._relay.on_request(self._sink, request, fault)
+                fault = self._relay.fault_for(self._sink, request)
                 if fault is not None:
                     fault.fired += 1
                     if fault.action == "lose-response":

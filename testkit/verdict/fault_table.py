@@ -203,7 +203,7 @@ async def hit_the_commit(trial: Trial) -> None:
         )
 
     await trial.start()
-    trial.stage.proxy.is_exempt = is_other_commit
+    trial.is_exempt = is_other_commit
     error = _COMMIT_REFUSAL if action == "refuse" else ""
     fault = trial.add_fault(action, api, count=int(action != "hold"), error=error)
     await trial.feed(0)

@@ -1,7 +1,7 @@
 """Deletes records. No other module may call the methods of a log that do so; `tests/test_tidy.py` checks that.
 
 Each function checks the condition of its reason, rescues the records that nobody has asked to delete and that may
-have no other copy, changes the log, and reports that to `FileCache.on_deletion`. The segments that retention or the
+have no other copy, changes the log, and reports that to the `DeletionPolicy`. The segments that retention or the
 deletion of a topic removes are set aside (`deleted_segments.py`). All functions raise OSError. Unless a function
 says that it blocks, it raises WouldBlock instead of waiting, and no record has changed then.
 """
@@ -53,7 +53,7 @@ def before(log: PartitionLog, offset: int, reason: reasons.StartReason) -> bool:
             log.files.deleted_segments.add_note(_note(log, offsets.start, was_in_sync=True))
         case reasons.DeletedByLeader(is_tiered=False) | reasons.FinalOnFollower():
             # Only the erasures of the other brokers tell whether retention or a client has deleted the records.
-            log.files.deleted_segments.erasures.ask_others()
+            log.files.policy.ask_others()
             log.files.deleted_segments.add_note(_note(log, offsets.start, was_in_sync=True))
         case _:
             log.undo_start_offset = offset
@@ -64,7 +64,7 @@ def before(log: PartitionLog, offset: int, reason: reasons.StartReason) -> bool:
 
 def for_good(log: PartitionLog, offset: int) -> None:
     """Have all brokers remove what they have set aside below `offset`, where a client has deleted the records."""
-    log.files.deleted_segments.erasures.add(TopicIdPartition(log.topic_id, log.partition.partition), offset)
+    log.files.deleted_segments.add_erasure(TopicIdPartition(log.topic_id, log.partition.partition), offset)
 
 
 def from_offset(log: PartitionLog, offset: int, reason: reasons.TruncationReason) -> None:
@@ -231,4 +231,4 @@ def _report(log: PartitionLog, offsets: range, cause: str, copy: str) -> None:
 def _report_subject(files: FileCache, partition: TopicPartition, subject: str, cause: str, copy: str) -> None:
     if copy:
         files.rescue.on_deleted(partition)
-    files.on_deletion(f"{partition}: {subject} are deleted from this replica, because {cause}", copy)
+    files.policy.on_deletion(f"{partition}: {subject} are deleted from this replica, because {cause}", copy)

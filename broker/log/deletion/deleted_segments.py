@@ -6,13 +6,14 @@ leaves no half-made entry. A rename or a note (`notes.py`) that fails never prev
 
 import re
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from contextlib import suppress
 from typing import Final, Literal, NamedTuple, cast
 
 from broker.log import names
 from broker.log.deletion.erasures import Erasures
 from broker.log.deletion.notes import NOTES_MAX, Note, append_notes
+from broker.log.deletion.policy import DeletionPolicy
 from broker.log.storage.removal import Renames
 from cluster.ids import TopicIdPartition, TopicPartition, Uuid
 from cluster.seams import Disk, Job
@@ -105,13 +106,11 @@ class Origin(NamedTuple):
 
 
 class DeletedSegments:
-    """The segments of one log directory. None is set aside until the broker has set `is_enabled`."""
+    """The segments of one log directory."""
 
-    def __init__(self, disk: Disk) -> None:
+    def __init__(self, disk: Disk, policy: DeletionPolicy) -> None:
         self._disk = disk
-        self.is_enabled: Callable[[], bool] = lambda: False
-        self.may_write_notes: Callable[[], bool] = lambda: False
-        self.wall_ms: Callable[[], int] = lambda: 0
+        self._policy = policy
         #: Advances only while a broker runs on this directory.
         self.running_ms = 0
         #: The total size of the files, which counts as free space.
@@ -125,6 +124,11 @@ class DeletedSegments:
         #: For each partition that still exists, the last note in this hour of running time.
         self._hour = 0
         self._noted: dict[TopicIdPartition, Note] = {}
+
+    def add_erasure(self, key: TopicIdPartition, offset: int) -> None:
+        if offset > self.erasures.offset_of(key):
+            self.erasures.add(key, offset)
+            self._policy.on_erasure()
 
     def add_note(self, note: Note) -> None:
         """Call this before the log changes. One note stands for all that retention removes from a log in an hour."""
@@ -141,7 +145,7 @@ class DeletedSegments:
 
     def write_notes(self) -> None:
         """The notes wait in memory while the metadata is unknown or the disk is full, and after a failed write."""
-        if self._unwritten and self.may_write_notes():
+        if self._unwritten and self._policy.may_write_notes():
             self.has_new_notes = True
             self._disk.start_in_order(self._append_unwritten)
 
@@ -154,10 +158,10 @@ class DeletedSegments:
 
     def renames(self, origin: Origin, segments: Iterable[tuple[range, int]]) -> Renames:
         """Return how to set aside the segments with these offsets and sizes."""
-        if not self.is_enabled():
+        if not self._policy.segments_bytes_max():
             return []
         renames: Renames = []
-        stamp = (origin.partition, origin.topic_id, origin.cause, self.running_ms, max(self.wall_ms(), 0))
+        stamp = (origin.partition, origin.topic_id, origin.cause, self.running_ms, max(self._policy.wall_ms(), 0))
         for offsets, size in (each for each in segments if each[0]):
             base, end = offsets.start, offsets.stop
             whole = DeletedSegment(

@@ -5,7 +5,7 @@ replica any more. So the brokers exchange these offsets apart from replication, 
 """
 
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from itertools import takewhile
 from typing import Final
 
@@ -26,11 +26,8 @@ class Erasures:
         self._offsets: dict[TopicIdPartition, tuple[int, int]] = {}
         #: Counts the changes in this process.
         self.sequence = 0
-        self.on_change: Callable[[], None] = lambda: None
         #: Whether a leader may have deleted records since the other brokers were last asked.
         self.may_be_outdated = False
-        #: Called when a leader has deleted records, and only that broker may know why.
-        self.ask_others: Callable[[], None] = lambda: None
 
     def offset_of(self, key: TopicIdPartition) -> int:
         return self._offsets.get(key, (0, 0))[0]
@@ -42,7 +39,6 @@ class Erasures:
             self._offsets[key] = offset, self.sequence
             if len(self._offsets) > PARTITIONS_MAX:
                 del self._offsets[next(iter(self._offsets))]
-            self.on_change()
 
     def after(self, sequence: int) -> list[Erasure]:
         """Return the offsets that were set after `sequence`, oldest first."""

@@ -11,6 +11,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from broker.log import names
+from broker.log.deletion.policy import DeletionPolicy
 from cluster.ids import TopicPartition
 from cluster.seams import Disk, File, Job, Unreadable, WouldBlock
 from cluster.storage import is_nearly_full
@@ -59,18 +60,14 @@ class Piece(NamedTuple):
 
 
 class Rescue:
-    """The copies of one log directory. None is made until the broker has set `bytes_max` and `wall_ms`.
+    """The copies of one log directory. `spare_bytes` returns the size of the files that give way to these copies."""
 
-    `spare_bytes` returns the size of the files that give way to these copies.
-    """
-
-    def __init__(self, disk: Disk, spare_bytes: Callable[[], int] = int) -> None:
+    def __init__(self, disk: Disk, policy: DeletionPolicy, spare_bytes: Callable[[], int]) -> None:
         self._disk = disk
+        self._policy = policy
         self._spare_bytes = spare_bytes
-        self.bytes_max = self.kept_ms = 0
-        self.wall_ms: Callable[[], int] = lambda: 0
         #: Whether there may be files that `SegmentKeeper` has not seen.
-        self.has_new_files = False
+        self.has_new_files = True
         self._last_ms = 0
         #: For each partition whose deletion has yet to happen, what was copied, and the job or its result.
         self._copies: dict[TopicPartition, tuple[object, Job[str] | str]] = {}
@@ -85,8 +82,9 @@ class Rescue:
         copied, result = self._copies.get(partition, (None, ""))
         if copied != (version, pieces):
             targets = [RescuedFile(self._unused_ms(), partition, each.first_offset).path for each in pieces]
-            work = partial(_copy_all, self._disk, pieces, targets, self.bytes_max, self._spare_bytes(), sync=sync)
-            if not self.bytes_max or (not sync and sum(each.size for each in pieces) <= CHUNK_BYTES):
+            bytes_max = self._policy.rescued_bytes_max
+            work = partial(_copy_all, self._disk, pieces, targets, bytes_max, self._spare_bytes(), sync=sync)
+            if not bytes_max or (not sync and sum(each.size for each in pieces) <= CHUNK_BYTES):
                 result = work()
                 self._on_copied()
             else:
@@ -100,7 +98,7 @@ class Rescue:
         return result.finish()
 
     def _unused_ms(self) -> int:
-        self._last_ms = max(self.wall_ms(), self._last_ms + 1)
+        self._last_ms = max(self._policy.wall_ms(), self._last_ms + 1)
         return self._last_ms
 
     def _on_copied(self) -> None:

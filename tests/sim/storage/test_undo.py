@@ -195,7 +195,7 @@ def test_a_power_loss_just_after_a_deletion_brings_no_record_back(seed, replicas
     async def story(lab):
         await filled(lab, replicas=replicas, flush_messages=1)
         if is_known:
-            lab.replica().log.files.deleted_segments.erasures.add(lab.replica().key, 17)
+            lab.replica().log.files.deleted_segments.add_erasure(lab.replica().key, 17)
             await asyncio.sleep(1)
         for machine in lab.world.machines.values():
             machine.media["broker"].health.delay_s = 0.05

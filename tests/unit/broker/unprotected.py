@@ -5,6 +5,7 @@ from functools import partial
 from broker.api.assembly import build_apis
 from broker.coordinator.groups.group import GroupContext
 from broker.log import log_dir
+from broker.log.deletion.policy import scratch_policy
 from broker.log.journal.journal import Journal
 from broker.network.listener import ClientListener
 from broker.peer_state.lease import Lease
@@ -33,7 +34,7 @@ def ignore(*_):
 
 
 def open_log_dir(disk, **given):
-    return log_dir.open_log_dir(disk, **{"on_catalog_failure": ignore, **given})
+    return log_dir.open_log_dir(disk, **{"on_catalog_failure": ignore, "policy": scratch_policy(), **given})
 
 
 def partition(**given):

@@ -10,6 +10,7 @@ from broker.coordinator.effects import Waiter
 from broker.coordinator.transactions.txn_verifier import TransactionalProducer
 from broker.log.append.validator import AppendOrigin
 from broker.log.config import LogConfig
+from broker.log.deletion.policy import scratch_policy
 from broker.log.files import FileCache
 from broker.log.partition_log import AppendInfo
 from broker.log.read.reader import LogSlice
@@ -87,7 +88,7 @@ class Replicas:
 
     def __init__(self, directory: Path, controller: "ScriptedController") -> None:
         self._disk = HostDisk(str(directory))
-        self._files = FileCache(self._disk)
+        self._files = FileCache(self._disk, scratch_policy())
         self._controller = controller
         self.found: dict[tuple[str, int], Partition] = {}
         self.storage_errors: list[OSError] = []

@@ -31,7 +31,10 @@ def salvaged(root):
 def keep(broker, clock=None, bytes_max=lambda: 2**30, is_disk_full=bool):
     broker.directory.disk.free_bytes = broker.directory.disk.size_bytes = lambda: 2**40
     broker.directory.disk.inodes = lambda: (0, 0)
-    return SegmentKeeper(broker.directory.files, clock or LoopClock(), bytes_max, is_disk_full)
+    policy, clock = broker.directory.files.policy, clock or LoopClock()
+    policy.wall_ms, policy.segments_bytes_max = clock.wall_ms, bytes_max
+    policy.may_write_notes = lambda: not is_disk_full()
+    return SegmentKeeper(broker.directory.files, clock)
 
 
 def delete_topic(broker, isr=(1, 2)):

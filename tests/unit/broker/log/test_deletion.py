@@ -38,8 +38,12 @@ def written(root):
 
 def watch(files, **settings):
     properties = {f"blumfeld.deleted.records.{name}": str(each) for name, each in settings.items()}
-    DeletedRecords(files, LoopClock(), BrokerProperties.of(properties)).start_watching()
-    return SegmentKeeper(files, LoopClock(), lambda: None, bool)
+    properties, policy, clock = BrokerProperties.of(properties), files.policy, LoopClock()
+    policy.rescued_bytes_max = properties.integer("blumfeld.deleted.records.bytes")
+    policy.rescued_ms = properties.integer("blumfeld.deleted.records.ms")
+    policy.wall_ms, policy.on_deletion = clock.wall_ms, DeletedRecords(clock).on_deletion
+    files.rescue.has_new_files = True
+    return SegmentKeeper(files, clock)
 
 
 def diverge(log, offset):
@@ -67,7 +71,7 @@ def diverge(log, offset):
 )
 def test_the_log_start_moves_only_as_far_as_its_reason_allows(tmp_path, reason, offset):
     log, reports = written(tmp_path).log, []
-    log.files.on_deletion = lambda deletion, _: reports.append(deletion)
+    log.files.policy.on_deletion = lambda deletion, _: reports.append(deletion)
     with pytest.raises(AssertionError):
         delete.before(log, offset + 1, reason)
     delete.before(log, offset, reason)
@@ -182,6 +186,6 @@ def test_copies_are_kept_for_a_bounded_size_and_time(tmp_path, is_short_of_space
 @pytest.mark.parametrize(("offset", "is_normal"), [(25, True), (20, True), (19, False)])
 def test_a_divergence_is_called_normal_only_above_the_high_watermark(tmp_path, offset, is_normal):
     log, reports = written(tmp_path).log, []
-    log.files.on_deletion = lambda deletion, _: reports.append(deletion)
+    log.files.policy.on_deletion = lambda deletion, _: reports.append(deletion)
     delete.from_offset(log, offset, reasons.Diverged(EpochEnd(3, offset)))
     assert ["This is normal" in each for each in reports] == [is_normal]

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from broker.log.config import LogConfig
+from broker.log.deletion.policy import scratch_policy
 from broker.log.files import FileCache
 from broker.log.log_dir import LogDir, WrongDirectory
 from cluster.host.disk import HostDisk
@@ -228,7 +229,7 @@ def test_a_deletion_during_a_flush_is_not_a_disk_failure(tmp_path: Path) -> None
 
 def test_few_files_are_open_however_many_segments_there_are(tmp_path: Path) -> None:
     disk = HostDisk(str(tmp_path))
-    files = FileCache(disk, capacity=4)
+    files = FileCache(disk, scratch_policy(), capacity=4)
     for number in range(10):
         disk.open(f"{number}", create=True).pwrite([b"%d" % number], 0)
     for number in (*range(10), *range(10)):

@@ -191,7 +191,7 @@ def start_in_role(broker, leader, replicas=(1, 2, 3)):
     partition = unprotected.partition(
         topic="orders", topic_id=TOPIC_ID, partition=0, broker_id=1, log=broker.start(), config=config
     )
-    broker.log.files.rescue.bytes_max = 2**20
+    broker.log.files.policy.rescued_bytes_max = 2**20
     partition.on_image(replace(image(leader, 1, isr=replicas), replicas=replicas), 0)
     return partition
 

@@ -25,7 +25,7 @@ def test_giving_up_keeps_each_batch_with_a_valid_checksum(tmp_path, keys):
         broker.logs.catalog.commit().finish()
         broker.kill()
         broker.start()
-        broker.logs.files.rescue.bytes_max = 2**20
+        broker.logs.files.policy.rescued_bytes_max = 2**20
         await settle([broker])
         assert broker.repair.damaged_ranges()
         for each in broker.repair.damaged_ranges():

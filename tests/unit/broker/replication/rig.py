@@ -4,6 +4,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 from broker.log.config import LogConfig
+from broker.log.deletion.policy import scratch_policy
 from broker.log.files import FileCache
 from broker.quotas.backpressure import Backpressure
 from broker.quotas.token_bucket import TokenBucket
@@ -50,7 +51,7 @@ def replica(
     path = directory / f"broker-{broker_id}"
     path.mkdir(parents=True, exist_ok=True)
     log = create_log(
-        FileCache(disk or HostDisk(str(path))),
+        FileCache(disk or HostDisk(str(path)), scratch_policy()),
         TopicPartition(topic, 0),
         TOPIC_ID,
         log_config or LogConfig(),

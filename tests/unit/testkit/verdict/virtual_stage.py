@@ -155,8 +155,7 @@ class VirtualClients:
         proxy = self.stage.proxy
         body = SimpleNamespace(acks=-1, isolation_level=1, group_id="g")
         call = Call(api, SimpleNamespace(client_id=""), body, (), [(topic, SimpleNamespace(**entry))], {topic})
-        fault = None if proxy.is_exempt(call) else proxy.faults.select(call)
-        proxy.on_request(call, fault)
+        fault = proxy.fault_for(call)
         # A producer repeats a request without a response by itself.
         with suppress(ConnectionResetError):
             await self.deliver(handle, fault, proxy.faults.by_id.values())
@@ -164,8 +163,7 @@ class VirtualClients:
     async def call(self, method, path, body=""):
         await self.awake.wait()
         relay, request = self.stage.sink_relay, read_request(f"{method} {path} HTTP/1.1\r\n".encode())
-        fault = next((each for each in relay.faults if each.matches("API", request)), None)
-        relay.on_request("API", request, fault)
+        fault = relay.fault_for("API", request)
         return await self.deliver(lambda: self.stage.api.handle(method, path, body), fault, relay.faults)
 
     async def deliver(self, handle, fault, active_faults):

@@ -5,6 +5,7 @@ import asyncio
 import pytest
 
 from broker.log.config import LogConfig
+from broker.log.deletion.policy import scratch_policy
 from broker.log.files import FileCache
 from tests.fakes.virtual_loop import run
 from tests.sim.simulator.disk import Medium, SimDisk
@@ -16,7 +17,7 @@ DISK_S = 3
 
 async def broker_with_a_cold_first_partition(directory):
     broker, medium = Broker(directory, cluster_image({"t": [partition_image(), partition_image()]})), Medium(1)
-    broker.replicas._files = FileCache(SimDisk(medium))
+    broker.replicas._files = FileCache(SimDisk(medium), scratch_policy())
     for number in range(2):
         broker.replicas.add("t", number, LogConfig(segment_bytes=100))
         put(broker, "a", "b", "c", partition=number)
