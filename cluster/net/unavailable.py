@@ -9,4 +9,4 @@ from cluster.seams import Refused, Unavailable
 def unavailable(description: str, reason: str) -> Unavailable:
     """gRPC reports an error of the system only as a part of its text."""
     kind = Refused if os.strerror(errno.ECONNREFUSED) in reason else Unavailable
-    return kind(f"{description}: {reason}")
+    return kind(reason, description)

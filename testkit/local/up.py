@@ -62,6 +62,8 @@ from tools.local_cluster import CLIENT_FILE, shell_path
 DEFAULT_NODES = 3
 #: How much of a log an error shows. A test cluster's log is deleted before anyone reads the error.
 _TAIL_LINES = 10
+#: Marks the error of a node that fails before its logging is set up.
+_CANNOT_START = "cannot start"
 #: Timeout for the cluster to become ready for clients.
 READY_TIMEOUT_S = 30.0
 #: The number of lines at the end of a node's log that are searched for the reason it exited.
@@ -273,7 +275,7 @@ def _tail(node: LocalNode, *, only_reasons: bool = True) -> str:
     except OSError:
         return "  (no log file)"
     lines = [as_text_line(line) for line in lines]
-    reasons = [line for line in lines if " CRITICAL " in line or "cannot start" in line]
+    reasons = [line for line in lines if " CRITICAL " in line or _CANNOT_START in line]
     shown = reasons[-2:] if reasons and only_reasons else lines[-_TAIL_LINES:]
     return "\n".join("  " + line for line in shown or ["(the log is empty)"])
 
@@ -362,7 +364,7 @@ def _node_main(node: LocalNode) -> int:
         set_up_logging(f"node-{node.node_id}", config)
         return run_node(config, node.settings(), denial_log.net_wrapper(node), node.log_file)
     except Exception as error:
-        print(f"node {node.node_id} cannot start: {error}", file=sys.stderr)
+        print(f"node {node.node_id} {_CANNOT_START}: {error}", file=sys.stderr)
         return 1
 
 

@@ -157,9 +157,9 @@ class SimNet:
                 await stream.recv()
         except TimeoutError:
             stream.abort()
-            raise Unavailable(f"{method} at {peer}: no answer in {timeout_ms} ms") from None
+            raise Unavailable(f"no answer in {timeout_ms} ms", f"{method} at {peer}") from None
         except StreamBroken as error:
-            raise Unavailable(f"{method} at {peer}: {error}") from None
+            raise Unavailable(str(error), f"{method} at {peer}") from None
         except asyncio.CancelledError:
             stream.abort()
             raise
