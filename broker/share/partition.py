@@ -25,7 +25,7 @@ from broker.share.settings import DeliveryDefaults, DeliverySettings
 from broker.share.window import DeliveryWindow
 from cluster.config.offset_reset import reset_duration_ms
 from cluster.errors import ErrorCode, KafkaError
-from cluster.seams import Buffer, Clock, Spawner, Timer, WouldBlock
+from cluster.seams import Buffer, Clock, Job, Spawner, Timer, WouldBlock
 from cluster.wire.messages.share_fetch import AcquiredRecords, HeldBackPartition
 from cluster.wire.messages.share_state import NO_START_OFFSET, ReadStateResult, WriteStatePartition
 
@@ -43,6 +43,9 @@ _BACKOFF_MS: Final = 100
 _INT32_MAX: Final = 2**31 - 1
 _NO_COORDINATOR: Final = "the share coordinator is not available -> run `blumfeld cluster status`"
 _OPEN_TRANSACTION: Final = "jobs wait behind an open transaction -> let its producer commit or abort it"
+_SLOW_READ: Final = (
+    "the broker has not read the next jobs from its disk or object store -> run `blumfeld cluster status`"
+)
 _FULL_WINDOW: Final = (
     "jobs wait behind group.share.partition.max.record.locks unfinished ones -> look for a worker that hangs, "
     "a long retry delay, or dead letters that cannot be written"
@@ -141,6 +144,8 @@ class SharePartition:
         self._is_storing = self._is_dead_lettering = self._is_waking = self._is_verifying = False
         #: Whether the last write has found no share coordinator. Released records wait for that write.
         self._has_store_failed = False
+        #: What the last read that could not be served at once has waited for.
+        self._read_job: Job[object] | None = None
         self._timer: Timer | None = None
         self._timer_ms = 0
         #: The average bytes per offset in the last read, used to estimate the size of the next read.
@@ -343,6 +348,8 @@ class SharePartition:
             return None
         if window is None or self._is_verifying or self._has_store_failed:
             offset, reason = -1, _NO_COORDINATOR
+        elif self._read_job is not None and not self._read_job.done():
+            offset, reason = window.next_fetch(1).start, _SLOW_READ
         elif window.end_offset >= self.partition.high_watermark:
             return None
         elif window.is_full:
@@ -359,6 +366,9 @@ class SharePartition:
         if self.error:
             raise KafkaError(self.error)
         window, delivery = self._current_window(), Delivery()
+        if self.partition.is_isolated and (self._is_verifying or not self._may_have_records()):
+            # A successor may have further records.
+            raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         if window is None or self._is_verifying:
             return delivery
         self._skip_deleted(window)
@@ -402,6 +412,7 @@ class SharePartition:
         try:
             scan = self.partition.log.files.without_blocking(lambda: self._scan(window, wanted, end_offset, budget))
         except WouldBlock as blocked:
+            self._read_job = blocked.job
             blocked.job.on_done(self.wake)
             return False
         for first, last in scan.skipped:

@@ -33,7 +33,8 @@ class PartitionHealth:
     paused, or has enough records buffered, is not fetched; with group.id, its end is then looked up every few seconds.
     `oldest_open_offset` is the first record that was returned and is not acknowledged, with explicit acknowledgement
     or `run`. Commits have stopped at that record for `oldest_open_age_ms`, which is None if no poll has seen that.
-    During `run`, `stuck_ms` is how long records have been waiting without progress. A queue reports only that.
+    During `run`, `stuck_ms` is how long records have been waiting without progress. A queue reports only that,
+    and None instead of 0 unless the broker has told whether it holds jobs back, which Apache Kafka never does.
     """
 
     stuck_ms: int | None

@@ -88,9 +88,9 @@ class ShareConsumer(Generic[KeyT, ValueT]):
         """The error that keeps this consumer from working, or None. Any thread may read it.
 
         During `run`, there is trouble if the oldest job that it holds of a partition has been the same for `stall_ms`,
-        or if a partition's jobs have been held back, or no broker has served it, for about that time. An ended `run`, a
-        blocked event loop and a closed consumer are trouble too. For a loop of your own, it is a missing topic, or a
-        coordinator that does not respond.
+        or if for about that time all attempts have failed, a partition's jobs have been held back, or no broker has
+        served it. An ended `run`, a blocked event loop and a closed consumer are trouble too. For a loop of your own,
+        it is a missing topic, or a coordinator that does not respond.
         """
         return self.health().trouble
 

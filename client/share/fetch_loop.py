@@ -107,10 +107,10 @@ class ShareFetchLoop:
         self._arrived_ms: int | None = None
         #: When a broker has last responded to a fetch of each assigned partition, or None if none has.
         self.fetched_ms: dict[TopicIdPartition, int | None] = {}
-        #: The partitions that have had no leader, or a failed request, since that response.
-        self.failed_partitions: set[TopicIdPartition] = set()
-        #: The partitions whose jobs the broker has held back in that response.
-        self.held_back: dict[TopicIdPartition, HeldBackPartition] = {}
+        #: When a partition has last had no leader, or a failed request, if that was after this response.
+        self.failed_ms: dict[TopicIdPartition, int] = {}
+        #: Why that response has held a partition's jobs back, or None if it has not. No entry stands for unknown.
+        self.held_back: dict[TopicIdPartition, HeldBackPartition | None] = {}
         #: Why the last fetch has failed, if it has.
         self.fetch_error: KafkaError | None = None
         #: The most records that a waiting `poll` wants, or 0 if none is waiting.
@@ -129,13 +129,13 @@ class ShareFetchLoop:
         """Distribute the partitions among their leaders. Call this again when the metadata changes."""
         by_leader: dict[int, list[TopicIdPartition]] = {}
         self.fetched_ms = {key: self.fetched_ms.get(key) for key in sorted(assignment)}
-        self.failed_partitions.intersection_update(assignment)
+        self.failed_ms = {key: at_ms for key, at_ms in self.failed_ms.items() if key in self.fetched_ms}
         self.held_back = {key: each for key, each in self.held_back.items() if key in self.fetched_ms}
         for key in sorted(assignment):
             name = self._cluster.metadata.topic_name(key.topic_id)
             leader = None if name is None else self._cluster.metadata.leader(TopicPartition(name, key.partition))
             if leader is None:
-                self.failed_partitions.add(key)
+                self.failed_ms[key] = self._cluster.clock.now_ms()
                 self._cluster.request_refresh()
             else:
                 by_leader.setdefault(leader.node_id, []).append(key)
@@ -333,21 +333,24 @@ class ShareFetchLoop:
             broker.fetch_connection = broker.ending = None
         self._check_session(response.error_code, response.error_message)
         self.buffer.at_risk_count = response.at_risk_count or self.buffer.at_risk_count
-        failed, self.fetch_error = set(), None
+        failed, self.fetch_error, now_ms = {}, None, self._cluster.clock.now_ms()
         for topic in response.responses:
             for part in topic.partitions:
                 key = TopicIdPartition(topic.topic_id, part.partition_index)
                 self._on_acknowledged(key, part.acknowledge_error_code, part.acknowledge_error_message)
                 if part.error_code:
-                    failed.add(key)
+                    failed[key] = now_ms
                     self._on_fetch_error(failure(part.error_code, self._label(key), part.error_message))
                 elif part.acquired_records:
                     self._add_records(broker, key, part, response.acquisition_lock_timeout_ms)
-        answered = (self.fetched_ms.keys() & broker.partitions) - failed
-        self.failed_partitions = (self.failed_partitions | failed) - answered
-        held_back = {TopicIdPartition(each.topic_id, each.partition_index): each for each in response.held_back}
-        self.held_back = {key: each for key, each in self.held_back.items() if key not in broker.partitions} | held_back
-        self.fetched_ms = self.fetched_ms | dict.fromkeys(answered, self._cluster.clock.now_ms())
+        answered = (self.fetched_ms.keys() & broker.partitions) - failed.keys()
+        self.failed_ms = {key: at_ms for key, at_ms in self.failed_ms.items() if key not in answered} | failed
+        self.fetched_ms = self.fetched_ms | dict.fromkeys(answered, now_ms)
+        if response.held_back is None:
+            self.held_back = {key: each for key, each in self.held_back.items() if key not in answered}
+        else:
+            held_back = {TopicIdPartition(each.topic_id, each.partition_index): each for each in response.held_back}
+            self.held_back = self.held_back | dict.fromkeys(answered) | held_back
         broker.is_acknowledging = False
         self._on_change()
         if failed or response.throttle_time_ms:
@@ -504,7 +507,7 @@ class ShareFetchLoop:
             self._cluster.problems.warn(("share session", broker.node_id), f"{text}: {error}")
         self._end_session(broker, error)
         broker.session = ShareSession(self._config, self._member_id)
-        self.failed_partitions.update(broker.partitions)
+        self.failed_ms |= dict.fromkeys(broker.partitions, self._cluster.clock.now_ms())
         self._on_fetch_error(error)
         self._on_change()
 

@@ -46,6 +46,8 @@ class ShareMembership:
         self._may_be_member = False
         self._topics: list[str] = []
         self.assignment: frozenset[TopicIdPartition] = frozenset()
+        #: Whether the group cannot assign all partitions of the topics yet.
+        self.has_uninitialized = False
         #: Lasts while the coordinator does not accept the heartbeats.
         self.outage = Outage()
 
@@ -81,7 +83,7 @@ class ShareMembership:
     async def _heartbeat(self) -> int:
         """Send one heartbeat, and return the interval until the next. Raises KafkaError."""
         response = await self._send(self._epoch, self._cluster.deadline(self._config.request_timeout_ms))
-        self._epoch = response.member_epoch
+        self._epoch, self.has_uninitialized = response.member_epoch, response.has_uninitialized
         if response.assignment is not None:
             rows = response.assignment.topic_partitions
             self.assignment = frozenset(

@@ -7,7 +7,7 @@ broker counts a job's attempts. This scheduler retries only the jobs that must n
 from collections.abc import Sequence
 from heapq import heappush
 from itertools import count
-from typing import Final
+from typing import Final, NamedTuple
 
 from client.consumer.record_reader import ConsumerRecord
 from client.consumer.run.jobs import Job
@@ -23,6 +23,12 @@ from client.share.record import is_settled, raise_block_error, release_after_own
 
 #: Kafka's default, because only Blumfeld's brokers tell a group's limit.
 _DELIVERY_LIMIT: Final = 5
+
+
+class FailedAttempts(NamedTuple):
+    first_ms: int
+    last_ms: int
+    last_cause: str
 
 
 class QueueJob(Job):
@@ -61,6 +67,8 @@ class QueueScheduler(RecordScheduler):
         self._was_retry = False
         #: The highest offset of each partition whose job has succeeded.
         self._succeeded: dict[tuple[str, int], int] = {}
+        #: The failed attempts since a job has last succeeded or raised `BadRecord`, if any.
+        self.failed_attempts: FailedAttempts | None = None
 
     @property
     def ready_count(self) -> int:
@@ -102,6 +110,7 @@ class QueueScheduler(RecordScheduler):
         self.has_new_room = True
 
     def on_succeeded(self, job: Job) -> bool:
+        self.failed_attempts = None
         if job.item.offset > self._succeeded.get(job.partition, -1):
             self._succeeded[job.partition] = job.item.offset
         return super().on_succeeded(job)
@@ -109,6 +118,8 @@ class QueueScheduler(RecordScheduler):
     def on_failed(self, job: Job, failure: Failure, cause: str, now_ms: int, chance: float) -> AfterFailure:
         assert isinstance(job, QueueJob)
         self.has_new_room = True
+        first_ms = now_ms if self.failed_attempts is None else self.failed_attempts.first_ms
+        self.failed_attempts = None if failure is Failure.BAD_RECORD else FailedAttempts(first_ms, now_ms, cause)
         at_risk_count, record = self._fetch_loop.buffer.at_risk_count, job.held.record
         limit = at_risk_count + 1 if at_risk_count else _DELIVERY_LIMIT
         if job.is_gone or (failure is Failure.UNEXPLAINED and record.delivery_count < limit):

@@ -17,11 +17,12 @@ from client.share.queue_scheduler import QueueJob, QueueScheduler
 from client.share.reader import ShareReader
 from client.share.record import for_handler
 from cluster.errors import KafkaError
-from cluster.ids import TopicPartition
+from cluster.ids import TopicIdPartition, TopicPartition
 
 _READ_MS: Final = 1000
 #: The longest wait for the acknowledgements at the end of `run`. The consumer's `close` sends the rest.
 _LAST_COMMIT_MS: Final = 5000
+_COORDINATOR_ADVICE: Final = "run `blumfeld cluster status`, and look for the share coordinator"
 
 
 class QueueSource:
@@ -38,6 +39,8 @@ class QueueSource:
         self.steps = Steps(partial(for_handler, reader.decoder.for_run()), span)
         self.handler_wait_ms, self.stall_ms = reader.config.max_poll_interval_ms * 9 // 10, options.stall_ms
         self._next_renewal_ms = 0
+        #: When a check of health has first seen each assigned partition.
+        self._assigned_ms: dict[TopicIdPartition, int] = {}
 
     @property
     def is_stopped(self) -> bool:
@@ -93,33 +96,49 @@ class QueueSource:
             return "is given up"
         return "is given up if that was its last attempt"
 
+    # Health.
+
     def standings(self) -> Standings:
-        reader, scheduler, fetched_ms = self._reader, self.scheduler, self._fetch_loop.fetched_ms
+        reader, scheduler, loop, now_ms = self._reader, self.scheduler, self._fetch_loop, self._clock.now_ms()
         standings: dict[TopicPartition | None, Standing] = {}
-        # A share group gives each member at least one partition.
-        standings[None] = Standing(None, is_waiting=not fetched_ms or reader.group_trouble() is not None)
-        # Without a recent response, nobody knows whether jobs are waiting. A busy worker does not ask.
-        recent_ms = self._clock.now_ms() - 2 * reader.config.fetch_max_wait_ms - GRACE_MS
-        for key, at_ms in fetched_ms.items():
-            is_silent = scheduler.wants_records and (at_ms is None or at_ms < recent_ms)
-            is_unknown = is_silent or key in self._fetch_loop.failed_partitions
-            held = self._fetch_loop.held_back.get(key)
-            position = None if held is None or held.offset < 0 else held.offset
-            if (partition := reader.partition_of(key)) is not None:
-                standings[partition] = Standing(position, is_unknown or held is not None)
+        self._assigned_ms = {key: self._assigned_ms.get(key, now_ms) for key in loop.fetched_ms}
         for job in sorted(scheduler.running | scheduler.failing, key=lambda each: -each.number):
             standings[TopicPartition(*job.partition)] = Standing(job.item.offset, is_waiting=True)
+        # Without a recent response, nobody knows whether jobs are waiting.
+        recent_ms = now_ms - 2 * reader.config.fetch_max_wait_ms - GRACE_MS
+        # A busy worker does not ask, and one old response says nothing about the whole of `stall_ms`.
+        valid_ms = now_ms - self.stall_ms
+        for key, at_ms in loop.fetched_ms.items():
+            if (partition := reader.partition_of(key)) is None:
+                continue
+            at_ms = self._assigned_ms[key] if at_ms is None else at_ms
+            held = loop.held_back.get(key) if scheduler.wants_records or at_ms > valid_ms else None
+            is_unknown = (scheduler.wants_records and at_ms < recent_ms) or loop.failed_ms.get(key, valid_ms) > valid_ms
+            if held is not None and held.offset < 0:
+                # Without the share coordinator, no job is finished, even if the handlers return.
+                standings[partition] = Standing(None, is_waiting=True)
+            else:
+                standings.setdefault(partition, Standing(held and held.offset, is_unknown or held is not None))
+        standings[None] = self._standing_of_worker(now_ms)
         return standings
 
+    def _standing_of_worker(self, now_ms: int) -> Standing:
+        """Failed jobs are released, so a worker whose attempts all fail has no oldest job that stays the same."""
+        if self._reader.lacks_partitions or self._reader.group_trouble() is not None:
+            return Standing(None, is_waiting=True)
+        if (failed := self.scheduler.failed_attempts) is None:
+            return Standing(None, is_waiting=False)
+        # Another member may have finished the jobs that do not return.
+        return Standing(failed.first_ms, is_waiting=bool(self.scheduler.running) or now_ms - failed.last_ms < GRACE_MS)
+
     def known_cause(self, partition: TopicPartition | None) -> KafkaError | None:
-        if partition is not None and self.scheduler.oldest_started(partition) is not None:
-            return None
-        if error := self._reader.group_trouble() or self._fetch_loop.fetch_error:
-            return error
+        reader, loop = self._reader, self._fetch_loop
         if partition is None:
-            reason = "the group has assigned no partition"
-            return timed_out("", reason, "run `blumfeld cluster status`, and look for the share coordinator")
-        for key, held in self._fetch_loop.held_back.items():
-            if self._reader.partition_of(key) == partition:
-                return timed_out("", held.reason, "")
-        return None
+            reason, advice = "the group has not assigned all partitions", _COORDINATOR_ADVICE
+            if not reader.lacks_partitions and (failed := self.scheduler.failed_attempts) is not None:
+                reason, advice = f"no job succeeds, and the last has failed with {failed.last_cause}", "fix its cause"
+            return reader.group_trouble() or timed_out("", reason, advice)
+        held = next((each for key, each in loop.held_back.items() if reader.partition_of(key) == partition), None)
+        if self.scheduler.oldest_started(partition) is not None and (held is None or held.offset >= 0):
+            return None
+        return reader.group_trouble() or loop.fetch_error or (held and timed_out("", held.reason, ""))

@@ -195,9 +195,9 @@ class ShareReader:
             return health_of_closed(self.status)
         now_ms, fetched_ms = self.cluster.clock.now_ms(), self.fetch_loop.fetched_ms
         partitions = {
-            partition: PartitionHealth(stuck_ms=self.status.stuck_ms(partition, now_ms))
-            for partition in map(self.partition_of, fetched_ms)
-            if partition is not None
+            partition: PartitionHealth(stuck_ms=self._stuck_ms(key, partition, now_ms))
+            for key in fetched_ms
+            if (partition := self.partition_of(key)) is not None
         }
         membership: Membership = "stable" if self._membership.has_joined else "joining"
         if self._loop is None:
@@ -208,6 +208,17 @@ class ShareReader:
         return health_of(
             self.status, now_ms, self.group_trouble, membership, partitions, fetched_ms=last_ms, committed_ms=None
         )
+
+    def _stuck_ms(self, key: TopicIdPartition, partition: TopicPartition, now_ms: int) -> int | None:
+        """A partition may only look idle, unless its broker tells whether it holds jobs back."""
+        stuck_ms = self.status.stuck_ms(partition, now_ms)
+        return stuck_ms if stuck_ms or key in self.fetch_loop.held_back else None
+
+    @property
+    def lacks_partitions(self) -> bool:
+        """A share group gives each member at least one partition."""
+        named = [self.partition_of(key) for key in self.fetch_loop.fetched_ms]
+        return self._membership.has_uninitialized or not named or None in named
 
     def group_trouble(self) -> KafkaError | None:
         """Return what keeps the member from getting all its partitions."""

@@ -40,6 +40,7 @@ _CLUSTER_SPECIFIC = frozenset(
         "delayed_count",
         "at_risk_count",
         "held_back",
+        "has_uninitialized",
     )
 )
 #: Fields with random values. Only their presence is compared.

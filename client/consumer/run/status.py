@@ -30,7 +30,7 @@ class RunTotals:
 
 
 class Standing(NamedTuple):
-    #: A group's committed offset, or the offset of the job that a queue's worker has held longest. None if unknown.
+    #: A number that changes with progress, such as a group's committed offset. None if unknown.
     position: int | None
     #: Also true if nobody knows, as while no broker responds.
     is_waiting: bool

@@ -94,14 +94,14 @@ class ShareFetchResponse(Response, api=SHARE_FETCH):
     #: Blumfeld-specific: a record with this delivery count or more should be the only one that its member holds. Any
     #: value but 0 also says that the broker honours `ShareAcknowledgeRequest.is_unseen`.
     at_risk_count: int16 = field("0+", tag=PRIVATE_TAG)
-    #: Blumfeld-specific: the session's partitions whose next records no member can acquire now.
-    held_back: Array[HeldBackPartition] = field("0+", tag=PRIVATE_TAG + 1)
+    #: Blumfeld-specific: the session's partitions whose next records no member can acquire now, or None if unknown.
+    held_back: Array[HeldBackPartition] | None = field("0+", nullable="0+", default=None, tag=PRIVATE_TAG + 1)
 
 
 class HeldBackPartition(Struct):
     topic_id: Uuid = field("0+")
     partition_index: int32 = field("0+")
-    #: The first offset that has never been delivered, or -1 if the cause is the share coordinator.
+    #: The offset at which deliveries have stopped, or -1 if the cause is the share coordinator.
     offset: int64 = field("0+", default=-1)
     #: The cause and its fix, for people.
     reason: str = field("0+")

@@ -26,6 +26,8 @@ class ShareGroupHeartbeatResponse(Response, api=SHARE_GROUP_HEARTBEAT):
     member_epoch: int32 = field("0+")
     heartbeat_interval_ms: int32 = field("0+")
     assignment: Assignment | None = field("0+", nullable="0+")
+    #: Blumfeld-specific: whether a partition of the member's topics cannot be assigned until it has state.
+    has_uninitialized: bool = field("0+", tag=PRIVATE_TAG)
 
 
 SHARE_GROUP_DESCRIBE = Api(77, "ShareGroupDescribe", versions="1", flexible="0+")

@@ -11,19 +11,50 @@ from cluster.metadata.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE
 from tests.sim.simulator.story_cluster import StoryCluster
 
 PROPERTIES = {"offsets.topic.num.partitions": "1", "share.coordinator.state.topic.num.partitions": "1"}
+ONE_REPLICA = dict.fromkeys(
+    (
+        "min.insync.replicas",
+        "offsets.topic.replication.factor",
+        "share.coordinator.state.topic.replication.factor",
+        "share.coordinator.state.topic.min.isr",
+    ),
+    "1",
+)
 STALL_MS = 5000
 
 
+async def place_on_brokers(lab, *, jobs, share_coordinator):
+    for name, broker in (("jobs", jobs), (CONSUMER_OFFSETS, 1), (SHARE_GROUP_STATE, share_coordinator)):
+        await lab.admin.create_topic(NewTopic(name=name, assignments=[(broker,)]))
+
+
+def kill_broker(lab, node):
+    """Return the function that restarts it."""
+
+    def restart():
+        machine.held_down.clear()
+        lab.world.start_role(machine, "broker")
+
+    machine = lab.world.machines[node]
+    machine.held_down.add("broker")
+    lab.world.kill(machine, "broker")
+    return restart
+
+
 @asynccontextmanager
-async def working(lab, handled):
+async def working(lab, handled, outage=()):
     async def handle(job):
         if job.value == b"bad":
             raise BadRecord("bad")
+        if job.value == b"slow":
+            await asyncio.sleep(2)
+        if outage:
+            raise outage[0]
         handled.append(job.value)
 
     async with lab.client(ShareConsumer, group_id="g") as worker:
         worker.subscribe("jobs")
-        task = asyncio.create_task(worker.run(handle, stall_ms=STALL_MS, handle_signals=False))
+        task = asyncio.create_task(worker.run(handle, stall_ms=STALL_MS, concurrency=8, handle_signals=False))
         yield worker
         worker.stop()
         await task
@@ -76,24 +107,116 @@ def test_jobs_behind_unwritten_dead_letters_are_trouble():
 @pytest.mark.parametrize("is_new_group", [True, False])
 def test_a_worker_without_a_share_coordinator_has_trouble(is_new_group):
     async def story(lab):
-        for name, broker in (("jobs", 1), (CONSUMER_OFFSETS, 1), (SHARE_GROUP_STATE, 2)):
-            await lab.admin.create_topic(NewTopic(name=name, assignments=[(broker,)]))
+        await place_on_brokers(lab, jobs=1, share_coordinator=2)
         if not is_new_group:
             async with working(lab, []):
                 await asyncio.sleep(10)
-        machine = lab.world.machines[2]
-        machine.held_down.add("broker")
-        lab.world.kill(machine, "broker")
+        restart = kill_broker(lab, 2)
         async with lab.client(Producer) as producer:
             await producer.send("jobs", b"job")
         async with working(lab, handled := []) as worker:
             await asyncio.sleep(20)
             assert handled == []
             assert "share coordinator" in str(worker.trouble)
-            machine.held_down.clear()
-            lab.world.start_role(machine, "broker")
+            restart()
             await asyncio.sleep(30)
             assert (handled, worker.trouble) == ([b"job"], None)
 
-    keys = "min.insync.replicas", "offsets.topic.replication.factor", "share.coordinator.state.topic.replication.factor"
-    StoryCluster(PROPERTIES | dict.fromkeys((*keys, "share.coordinator.state.topic.min.isr"), "1")).run(story)
+    StoryCluster(PROPERTIES | ONE_REPLICA).run(story)
+
+
+def test_a_new_partition_that_cannot_be_initialized_is_trouble():
+    async def story(lab):
+        await place_on_brokers(lab, jobs=1, share_coordinator=2)
+        await lab.admin.create_topic(NewTopic(name="more", assignments=[(1,)]))
+        async with working(lab, handled := []) as worker, lab.client(Producer) as producer:
+            await asyncio.sleep(10)
+            restart = kill_broker(lab, 2)
+            worker.subscribe(["jobs", "more"])
+            await producer.send("more", b"job")
+            await asyncio.sleep(20)
+            assert handled == []
+            assert "share coordinator" in str(worker.trouble)
+            restart()
+            await asyncio.sleep(30)
+            assert (handled, worker.trouble) == ([b"job"], None)
+
+    StoryCluster(PROPERTIES | ONE_REPLICA).run(story)
+
+
+def test_a_worker_whose_acknowledgements_cannot_be_stored_has_trouble():
+    async def story(lab):
+        await place_on_brokers(lab, jobs=1, share_coordinator=2)
+        async with lab.client(Producer) as producer:
+            for _ in range(1000):
+                await producer.send("jobs", b"slow")
+        async with working(lab, []) as worker:
+            await asyncio.sleep(5)
+            kill_broker(lab, 2)
+            await asyncio.sleep(15)
+            for _ in range(20):
+                await asyncio.sleep(1)
+                assert "share coordinator" in str(worker.trouble)
+
+    StoryCluster(PROPERTIES | ONE_REPLICA).run(story)
+
+
+def test_jobs_that_a_disk_does_not_return_are_trouble():
+    async def story(lab):
+        await place_on_brokers(lab, jobs=2, share_coordinator=1)
+        async with lab.client(Producer) as producer:
+            await producer.send("jobs", b"job")
+        machine = lab.world.machines[2]
+        kill_broker(lab, 2)()
+        await asyncio.sleep(60)
+        for medium in machine.media.values():
+            medium.evict()
+            medium.health.hangs = True
+        async with working(lab, handled := []) as worker:
+            await asyncio.sleep(15)
+            assert handled == []
+            assert "has not read" in str(worker.trouble)
+            for medium in machine.media.values():
+                medium.health.hangs = False
+            await asyncio.sleep(20)
+            assert (handled, worker.trouble) == ([b"job"], None)
+
+    StoryCluster(PROPERTIES | ONE_REPLICA).run(story)
+
+
+def test_a_worker_whose_attempts_all_time_out_has_trouble_until_a_job_succeeds():
+    async def story(lab):
+        await lab.admin.create_topic(NewTopic(name="jobs", partitions=1))
+        async with lab.client(Producer) as producer:
+            for _ in range(200):
+                await producer.send("jobs", b"slow")
+        outage = [TimeoutError("the database")]
+        async with working(lab, [], outage) as worker:
+            await asyncio.sleep(8)
+            for _ in range(40):
+                await asyncio.sleep(1)
+                assert "TimeoutError: the database" in str(worker.trouble)
+            assert worker.health().dead_records
+            outage.clear()
+            await asyncio.sleep(5)
+            assert worker.trouble is None
+
+    StoryCluster(PROPERTIES).run(story)
+
+
+def test_a_worker_leaves_a_leader_that_is_cut_off_from_the_cluster():
+    async def story(lab):
+        await lab.admin.create_topic(NewTopic(name="jobs", assignments=[(2, 1, 3)]))
+        async with working(lab, handled := []) as worker:
+            await asyncio.sleep(10)
+            names = {node: machine.name for node, machine in lab.world.machines.items()}
+            for other in (1, 3):
+                lab.world.network.cut(names[2], names[other])
+                lab.world.network.cut(names[other], names[2])
+            await asyncio.sleep(20)
+            async with lab.client(Producer) as producer:
+                await producer.send("jobs", b"job")
+            await asyncio.sleep(20)
+            assert (handled, worker.trouble) == ([b"job"], None)
+
+    StoryCluster(PROPERTIES).run(story)

@@ -112,6 +112,10 @@ class ShareGroup:
             member_epoch=member.epoch,
             heartbeat_interval_ms=self._context.share.heartbeat_interval_ms.of(self._context.image, self.group_id),
         )
+        if not self.topics.is_settled:
+            unsettled = self.topics.deleting.union(key.topic_id for key in self.topics.initializing)
+            own = topics_of(member.metadata.subscribed_topic_names, self._context.image)
+            response.has_uninitialized = not unsettled.isdisjoint(own)
         if is_changed or request.member_epoch != member.epoch or request.subscribed_topic_names is not None:
             rows = [TopicPartitions(topic_id=each, partitions=numbers) for each, numbers in member.assignment.items()]
             response.assignment = Assignment(topic_partitions=rows)

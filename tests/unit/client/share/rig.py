@@ -57,7 +57,10 @@ class Broker:
             part.acknowledge_error_code = code
             topic = share_fetch.FetchedShareTopic(topic_id=TOPIC_ID, partitions=[part])
             response = share_fetch.ShareFetchResponse(
-                responses=[topic], acquisition_lock_timeout_ms=30_000, at_risk_count=self.at_risk_count
+                responses=[topic],
+                acquisition_lock_timeout_ms=30_000,
+                at_risk_count=self.at_risk_count,
+                held_back=[] if self.at_risk_count else None,
             )
         else:
             part = share_fetch.AcknowledgedPartition(partition_index=self.number, error_code=code)

@@ -188,3 +188,48 @@ async def test_a_worker_that_is_busy_with_one_partition_reports_another_whose_br
         del queue.brokers[1].serve
         await asyncio.sleep(10)
         assert consumer.trouble is None
+
+
+@in_virtual_time
+async def test_failed_attempts_are_no_trouble_beside_successes_or_if_their_jobs_do_not_return():
+    async def handle(job):
+        await asyncio.sleep(0.1)
+        if job.offset % 2:
+            raise KeyError
+
+    async with working(Queue(JOBS * 20, retry_delay_ms=500), handle, concurrency=1) as consumer:
+        for _ in range(120):
+            await asyncio.sleep(1)
+            assert consumer.trouble is None
+
+
+@in_virtual_time
+async def test_one_failed_fetch_is_no_trouble_for_a_worker_that_is_too_busy_to_ask_again():
+    async def refuse_once(_request):
+        del queue.brokers[1].serve
+        raise KafkaError(ErrorCode.NETWORK_EXCEPTION)
+
+    queue = Queue([b"quick"] * 127 + [b"slow"] * 128, [], undoes=False)
+    queue.brokers[1].serve = refuse_once
+    settings = {"retry_backoff_ms": 1000}
+    async with working(
+        queue, lambda job: asyncio.sleep(job.value == b"slow"), run, settings, concurrency=1
+    ) as consumer:
+        for _ in range(100):
+            await asyncio.sleep(1)
+            assert consumer.trouble is None
+
+
+@in_virtual_time
+async def test_an_idle_worker_is_healthy_during_its_first_long_fetch():
+    async with working(Queue([]), lambda _job: asyncio.sleep(0), settings={"fetch_max_wait_ms": 40_000}) as consumer:
+        await asyncio.sleep(35)
+        assert consumer.trouble is None
+
+
+@pytest.mark.parametrize(("is_kafka", "stuck_ms"), [(False, 0), (True, None)])
+@in_virtual_time
+async def test_whether_jobs_are_held_back_is_unknown_if_the_broker_does_not_tell(is_kafka, stuck_ms):
+    async with working(Queue([], undoes=not is_kafka), lambda _job: asyncio.sleep(0)) as consumer:
+        await asyncio.sleep(5)
+        assert [each.stuck_ms for each in consumer.health().partitions.values()] == [stuck_ms]
