@@ -12,7 +12,7 @@ from cluster.config.values import ConfigError
 from cluster.errors import ErrorCode
 from cluster.metadata.commands import Stamp
 from cluster.metadata.image import BrokerImage, MetadataImage
-from cluster.metadata.records import Cause, CausedRecord, MetadataRecord, Rejected, ResourceType
+from cluster.metadata.records import Cause, CausedRecord, MetadataRecord, ResourceType
 from cluster.metadata.results import CommandFailed, CommandResult, Done
 from cluster.structures.value_class import value_class
 
@@ -50,8 +50,8 @@ def reject(code: ErrorCode, message: str) -> Decision:
     return Decision(result=CommandFailed(error_code=code, message=message))
 
 
-def with_cause(record: MetadataRecord, event: str, rule: str = "", rejected: tuple[Rejected, ...] = ()) -> CausedRecord:
-    return CausedRecord(record=record, cause=Cause(event=event, rule=rule, rejected=rejected))
+def with_cause(record: MetadataRecord, event: str, rule: str = "") -> CausedRecord:
+    return CausedRecord(record=record, cause=Cause(event=event, rule=rule))
 
 
 def apply_records(context: Context, records: Iterable[CausedRecord]) -> Context:

@@ -7,7 +7,7 @@ from broker.assembly.process import BrokerProcess
 from broker.metadata.controller_link import ControllerLink
 from broker.metrics.node_metrics import network_metrics
 from broker.network.limits import ConnectionLimits
-from broker.network.listener import ClientListener, Connections, ListenerLimits, SecurePort
+from broker.network.listener import ClientListener, Connections, SecurePort
 from broker.network.sasl_setup import SaslSetup
 from broker.quotas.connection_quotas import ConnectionQuotas
 from broker.requests.latencies import RequestLatencies
@@ -40,14 +40,11 @@ class Listeners:
             request_bytes=process.properties.integer("socket.request.max.bytes"),
             queued_bytes=process.properties.integer("queued.max.request.bytes"),
         )
-        limits = ListenerLimits(
-            connection=connection_limits,
-            max_idle_ms=process.properties.integer("connections.max.idle.ms"),
-        )
+        max_idle_ms = process.properties.integer("connections.max.idle.ms")
         connection_quotas = ConnectionQuotas(
             process.live, process.client_quotas, files_max - min(FILES_RESERVED, files_max // 2)
         )
-        self.connections = Connections(limits=limits, connection_quotas=connection_quotas, clock=clock)
+        self.connections = Connections(max_idle_ms=max_idle_ms, connection_quotas=connection_quotas, clock=clock)
         self.sasl = SaslSetup(
             properties=config.properties,
             limits=connection_limits,

@@ -26,7 +26,6 @@ from cluster.metadata.image import MetadataImage
 from cluster.metadata.records import Listener
 from cluster.net.loopback import stop_pacing_on_loopback
 from cluster.seams import Clock, Spawner, Timer
-from cluster.structures.value_class import value_class
 
 log = logging.getLogger(__name__)
 
@@ -34,12 +33,6 @@ _SWEEP_MS_MIN: Final = 100
 _SWEEP_MS_MAX: Final = 10_000
 _BACKLOG: Final = 512
 _FINISH_POLL_MS: Final = 10
-
-
-@value_class(frozen=True, slots=True, kw_only=True)
-class ListenerLimits:
-    connection: ConnectionLimits
-    max_idle_ms: int
 
 
 class SecurePort(Protocol):
@@ -60,8 +53,8 @@ class SecurePort(Protocol):
 class Connections:
     """The open client connections of one broker, on all its listeners."""
 
-    def __init__(self, *, limits: ListenerLimits, connection_quotas: ConnectionQuotas, clock: Clock) -> None:
-        self._limits = limits
+    def __init__(self, *, max_idle_ms: int, connection_quotas: ConnectionQuotas, clock: Clock) -> None:
+        self._max_idle_ms = max_idle_ms
         self._connection_quotas = connection_quotas
         self._clock = clock
         #: In the order in which they were opened. They are closed in the same order.
@@ -72,7 +65,7 @@ class Connections:
         #: The bytes of responses that are buffered because their clients are not reading them.
         self.unsent_bytes = 0
         self.outbox = Outbox()
-        self._sweep_ms = min(max(limits.max_idle_ms // 4, _SWEEP_MS_MIN), _SWEEP_MS_MAX)
+        self._sweep_ms = min(max(max_idle_ms // 4, _SWEEP_MS_MIN), _SWEEP_MS_MAX)
         self._timer: Timer | None = None
         #: The SCRAM credentials of the last image.
         self._credentials: object = None
@@ -167,7 +160,7 @@ class Connections:
         self._warnings.warn(text)
 
     def _sweep(self) -> None:
-        idle_since_ms = self._clock.now_ms() - self._limits.max_idle_ms
+        idle_since_ms = self._clock.now_ms() - self._max_idle_ms
         for connection in tuple(self._open):
             if connection.idle and connection.last_active_ms <= idle_since_ms:
                 connection.abort()

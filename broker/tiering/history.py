@@ -73,7 +73,7 @@ class StoreHistory:
 
     @property
     def problem(self) -> str:
-        return "; ".join(filter(None, (_CONFLICT * self.is_other, self._failure)))
+        return "; ".join(filter(None, (_CONFLICT if self.is_other else "", self._failure)))
 
     @property
     def given_up(self) -> str:

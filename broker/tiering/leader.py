@@ -146,8 +146,10 @@ class TieredLeader:
         if incomplete := self.scan.incomplete():
             first, last = incomplete[0], incomplete[-1]
             offsets = offsets_text(max(first.base_offset, start_offset), first.next_offset)
-            more = f", as have {len(incomplete) - 1} more segments below offset {last.next_offset}"
-            lost.append(f"{offsets} have missing or truncated objects in {first.directory}{more * (first != last)}")
+            text = f"{offsets} have missing or truncated objects in {first.directory}"
+            if first != last:
+                text += f", as have {len(incomplete) - 1} more segments below offset {last.next_offset}"
+            lost.append(text)
         return [*dict.fromkeys(filter(None, [*self._failures, self.scan.problem, self.collector.problem])), *lost]
 
     def is_due(self) -> bool:

@@ -6,11 +6,11 @@ from typing import Any, Final, TypeVar
 import click
 
 from cli import failures
-from cli.options import HELP_OPTIONS, Target, format_option, target_options
+from cli.options import HELP_OPTIONS, Target, format_option, stacked, target_options
 
 F = TypeVar("F", bound=Callable[..., Any])
 
-_RESOURCES: Final = (
+_RESOURCES: Final = stacked(
     click.option("--topic", "topics", multiple=True, metavar="NAME", help="A topic; '*' for all. May be repeated."),
     click.option("--group", "groups", multiple=True, metavar="NAME", help="A consumer group; '*' for all."),
     click.option("--transactional-id", "transactional_ids", multiple=True, metavar="ID", help="A transactional id."),
@@ -18,15 +18,6 @@ _RESOURCES: Final = (
     click.option("--delegation-token", "tokens", multiple=True, metavar="ID", help="A delegation token."),
     click.option("--user-principal", "users", multiple=True, metavar="USER", help="A user's delegation tokens."),
 )
-
-
-def _options(*options: Callable[[F], F]) -> Callable[[F], F]:
-    def attach(command: F) -> F:
-        for option in reversed(options):
-            command = option(command)
-        return command
-
-    return attach
 
 
 def _pattern(*choices: str, help: str) -> Callable[[F], F]:
@@ -66,7 +57,7 @@ def acl() -> None:
 @_PRODUCER
 @_CONSUMER
 @_OPERATION
-@_options(*_RESOURCES)
+@_RESOURCES
 @_pattern("literal", "prefixed", help="prefixed: treat the names as prefixes.  [default: literal]")
 @click.option("--allow-host", "allowed_hosts", multiple=True, metavar="ADDRESS", help="Allow only from this address.")
 @click.option("--deny-host", "denied_hosts", multiple=True, metavar="ADDRESS", help="Deny only from this address.")
@@ -85,10 +76,8 @@ def add(style: str, target: Target, **options: Any) -> None:
     from cli.acl import run
     from tools.security.acl_rules import RuleError, new_entries
 
-    try:
+    with failures.usage_errors(RuleError):
         entries = new_entries(run.rules(**options))
-    except RuleError as error:
-        raise click.UsageError(str(error)) from None
     if not (options["operations"] or options["producer"] or options["consumer"]):
         # Differs from Kafka, where a forgotten option grants everything.
         raise click.UsageError(
@@ -100,7 +89,7 @@ def add(style: str, target: Target, **options: Any) -> None:
 @acl.command("list")
 @click.option("--principal", "principals", multiple=True, metavar="USER", help="Only entries for this user.")
 @_OPERATION
-@_options(*_RESOURCES)
+@_RESOURCES
 @_filter_pattern("any")
 @format_option("table", "json", "kafka")
 @target_options
@@ -115,10 +104,8 @@ def list_entries(style: str, target: Target, **options: Any) -> None:
     from cli.acl import run
     from tools.security.acl_rules import RuleError, build_filters
 
-    try:
+    with failures.usage_errors(RuleError):
         filters = build_filters(run.rules(**options))
-    except RuleError as error:
-        raise click.UsageError(str(error)) from None
     failures.run(run.list_entries(target, filters, style))
 
 
@@ -129,7 +116,7 @@ def list_entries(style: str, target: Target, **options: Any) -> None:
 @_PRODUCER
 @_CONSUMER
 @_OPERATION
-@_options(*_RESOURCES)
+@_RESOURCES
 @_filter_pattern("literal for a named resource, else any")
 @click.option(
     "--allow-host", "allowed_hosts", multiple=True, metavar="ADDRESS", help="With --allow-principal: only this host."
@@ -151,10 +138,8 @@ def remove(dry_run: bool, style: str, target: Target, **options: Any) -> None:
     from cli.acl import run
     from tools.security.acl_rules import RuleError, removal_filters
 
-    try:
+    with failures.usage_errors(RuleError):
         filters = removal_filters(run.rules(**options))
-    except RuleError as error:
-        raise click.UsageError(str(error)) from None
     failures.run(run.remove(target, filters, style, dry_run=dry_run))
 
 
@@ -163,7 +148,7 @@ def remove(dry_run: bool, style: str, target: Target, **options: Any) -> None:
 @_PRODUCER
 @_CONSUMER
 @_OPERATION
-@_options(*_RESOURCES)
+@_RESOURCES
 @click.option(
     "--host", default="", metavar="ADDRESS", help="The client's address; without it, no entry for a host applies."
 )
@@ -181,10 +166,8 @@ def check(user: str, host: str, style: str, target: Target, **options: Any) -> N
     from cli.acl import checks, run
     from tools.security.acl_rules import RuleError, accesses
 
-    try:
+    with failures.usage_errors(RuleError):
         wanted = accesses(run.rules(pattern=None, **options), user, host)
-    except RuleError as error:
-        raise click.UsageError(str(error)) from None
     failures.run(checks.check(target, wanted, style))
 
 

@@ -1,35 +1,27 @@
 """`blumfeld apply` and `blumfeld export`."""
 
-from collections.abc import Callable
 from pathlib import Path
-from typing import Any, TypeVar
 
 import click
 
-from cli.options import HELP_OPTIONS, format_option, target_options
+from cli.options import HELP_OPTIONS, format_option, stacked, target_options
 from cli.schema.options import registry_options
 from tools.declared.model import SECTIONS
 from tools.registry_target import RegistryTarget
 
-F = TypeVar("F", bound=Callable[..., Any])
-
-
-def _shared_options(command: F) -> F:
-    for decorate in (
-        registry_options,
-        target_options,
-        format_option("text", "json"),
-        click.option(
-            "--skip",
-            "skipped",
-            multiple=True,
-            type=click.Choice(SECTIONS),
-            help="Leave out a section; may be repeated.",
-        ),
-        click.argument("file", type=click.Path(dir_okay=False, path_type=Path)),
-    ):
-        command = decorate(command)
-    return command
+_shared_options = stacked(
+    click.argument("file", type=click.Path(dir_okay=False, path_type=Path)),
+    click.option(
+        "--skip",
+        "skipped",
+        multiple=True,
+        type=click.Choice(SECTIONS),
+        help="Leave out a section; may be repeated.",
+    ),
+    format_option("text", "json"),
+    target_options,
+    registry_options,
+)
 
 
 @click.command(context_settings=HELP_OPTIONS)

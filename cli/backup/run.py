@@ -9,11 +9,10 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-import click
 from rich import progress as bars
 from rich.console import Console
 
-from cli.failures import CommandFailed
+from cli.failures import CommandFailed, usage_errors
 from cli.options import Target
 from cli.output import count, format_size, table
 from cli.terminal import echo
@@ -147,10 +146,8 @@ async def restore(target: Target, path: Path, options: RestoreOptions, *, dry_ru
 
 @contextmanager
 def _opened(url: str) -> Iterator[Bucket]:
-    try:
+    with usage_errors(ValueError):
         settings = parse_store_url(url)
-    except ValueError as error:
-        raise click.UsageError(str(error)) from None
     try:
         yield open_bucket(settings, _STEP_TIMEOUT_MS)
     except StoreError as error:

@@ -7,15 +7,14 @@ from typing import Final
 from cli.doctor.findings import Finding, Severity
 from cli.doctor.probe import Failure, Probe, Step
 from cli.output import join_ids
-from client.errors import BROKER_UNREACHABLE_ADVICE, CLUSTER_UNREACHABLE_ADVICE
 from client.network.metadata import Broker, ClusterDescription
 from client.wording import count
+from tools.reports.errors import GENERIC_ADVICE
 
 _BOOTSTRAP_CURES: Final = {
     Step.RESOLVE: "check the spelling; the name of a container or service resolves only inside its own network",
     Step.CONNECT: "check that the broker is running, that this is the port of a listener, and that it is published",
 }
-_GENERIC_ADVICE: Final = ("", BROKER_UNREACHABLE_ADVICE, CLUSTER_UNREACHABLE_ADVICE)
 _NOT_A_BROKER_CURE: Final = "check that this is a broker's listener for clients, and that the broker is not paused"
 
 
@@ -70,7 +69,7 @@ def _broker_problem(
 
 
 def _cure(failure: Failure) -> str:
-    return _NOT_A_BROKER_CURE if failure.advice in _GENERIC_ADVICE else failure.advice
+    return _NOT_A_BROKER_CURE if failure.advice in GENERIC_ADVICE else failure.advice
 
 
 def _is_loopback(probe: Probe) -> bool:

@@ -3,41 +3,40 @@
 import os
 import sys
 import time
-from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
 
 import click
 from click.core import ParameterSource
 
 from cli.nodes.errors import reporting_errors
-from cli.options import directory_option, reduce_replicas_option, throttle_option
+from cli.options import directory_option, reduce_replicas_option, stacked, throttle_option
 from tools.local_cluster import shell_path
-
-F = TypeVar("F", bound=Callable[..., Any])
 
 SET_HELP = "A key of server.properties, as key=value; may be repeated. Not for secrets: `ps` shows it."
 FAULTS_HELP = "Start a fault injection proxy for clients; see `blumfeld fault`."
 PATH = click.Path(path_type=Path)
 
+_first_port_option = click.option(
+    "--port",
+    type=click.IntRange(1, 65000),
+    help="Port of the first node; the others use the next ports, and controllers add 100.  [default: 19092]",
+)
 
-def _settings_options(command: F) -> F:
-    """Add the options that configure a node: a properties file, --set and --no-environment."""
-    for option in (
-        click.option(
-            "--no-environment",
-            "no_environment",
-            is_flag=True,
-            help="Ignore KAFKA_* variables, which otherwise override the file (--set overrides both).",
-        ),
-        click.option("--set", "assignments", multiple=True, metavar="KEY=VALUE", help=SET_HELP),
-        click.option("-c", "--config", "config_option", type=PATH, metavar="FILE", help="The same as FILE."),
-        click.argument("file", type=PATH, required=False),
-    ):
-        command = option(command)
-    return command
+
+#: The options that configure a node: a properties file, --set and --no-environment.
+_settings_options = stacked(
+    click.argument("file", type=PATH, required=False),
+    click.option("-c", "--config", "config_option", type=PATH, metavar="FILE", help="The same as FILE."),
+    click.option("--set", "assignments", multiple=True, metavar="KEY=VALUE", help=SET_HELP),
+    click.option(
+        "--no-environment",
+        "no_environment",
+        is_flag=True,
+        help="Ignore KAFKA_* variables, which otherwise override the file (--set overrides both).",
+    ),
+)
 
 
 def _config_file(file: Path | None, config_option: Path | None) -> Path | None:
@@ -148,11 +147,7 @@ def keys(words: tuple[str, ...]) -> None:
     type=PATH,
     help="The cluster's directory.  [default: a temporary one; with --detach, ~/.local/state/blumfeld/cluster]",
 )
-@click.option(
-    "--port",
-    type=click.IntRange(1, 65000),
-    help="Port of the first node; the others use the next ports, and controllers add 100.  [default: 19092]",
-)
+@_first_port_option
 @click.option("--set", "assignments", multiple=True, metavar="KEY=VALUE", help=SET_HELP)
 @click.option("--file", type=PATH, help="Apply this file, as `blumfeld apply` does; its services only with --secure.")
 @click.option("--tls", is_flag=True, help="Use mutual TLS between nodes, with certificates generated for this cluster.")
@@ -249,11 +244,7 @@ def up(
 
 
 @click.command()
-@click.option(
-    "--port",
-    type=click.IntRange(1, 65000),
-    help="Port of the first node; the others use the next ports, and controllers add 100.  [default: 19092]",
-)
+@_first_port_option
 def demo(port: int | None) -> None:
     """Show a failover: run three nodes under load, kill the leader with kill -9, and check for lost records."""
     from cli.nodes.demo import DemoFailed, run_demo

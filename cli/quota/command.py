@@ -1,28 +1,21 @@
 """`blumfeld quota`: set, list."""
 
-from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 
 from cli import failures
-from cli.options import HELP_OPTIONS, Target, format_option, target_options
+from cli.options import HELP_OPTIONS, Target, format_option, stacked, target_options
 
-F = TypeVar("F", bound=Callable[..., Any])
-
-
-def _entity_options(command: F) -> F:
-    """Add the options that select a quota entity. They match those of Kafka's tool."""
-    for option in (
-        click.option("--ip-defaults", is_flag=True, help="All addresses without a quota of their own."),
-        click.option("--ip", metavar="ADDRESS", help="An address, for connection_creation_rate."),
-        click.option("--client-defaults", is_flag=True, help="All client ids without a quota of their own."),
-        click.option("--client-id", "--client", "client_id", metavar="ID", help="Clients with this client.id."),
-        click.option("--user-defaults", is_flag=True, help="All users without a quota of their own."),
-        click.option("--user", "user", metavar="NAME", help="A user; with --client-id, only that client of the user."),
-    ):
-        command = option(command)
-    return command
+#: The options that select a quota entity. They match those of Kafka's tool.
+_entity_options = stacked(
+    click.option("--user", "user", metavar="NAME", help="A user; with --client-id, only that client of the user."),
+    click.option("--user-defaults", is_flag=True, help="All users without a quota of their own."),
+    click.option("--client-id", "--client", "client_id", metavar="ID", help="Clients with this client.id."),
+    click.option("--client-defaults", is_flag=True, help="All client ids without a quota of their own."),
+    click.option("--ip", metavar="ADDRESS", help="An address, for connection_creation_rate."),
+    click.option("--ip-defaults", is_flag=True, help="All addresses without a quota of their own."),
+)
 
 
 def _entity(

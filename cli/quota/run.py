@@ -5,6 +5,7 @@ from collections.abc import Mapping, Sequence
 import click
 
 from cli.connection import open_admin
+from cli.failures import usage_errors
 from cli.options import Target
 from cli.output import as_json, table
 from cli.terminal import echo
@@ -14,7 +15,7 @@ from tools.security.quotas import QuotaError, check_entity, entity_text, parse_l
 def parse_limits(limits: Sequence[str], removals: Sequence[str]) -> dict[str, float | None]:
     """Return the limits by name, with None for a limit to remove. Raises click.UsageError."""
     changes: dict[str, float | None] = {}
-    try:
+    with usage_errors(QuotaError):
         for text in limits:
             name, equals, value = text.partition("=")
             if not equals:
@@ -26,8 +27,6 @@ def parse_limits(limits: Sequence[str], removals: Sequence[str]) -> dict[str, fl
             if quota_name(name) in changes:
                 raise click.UsageError(f"{name} cannot be both set and unset")
             changes[quota_name(name)] = None
-    except QuotaError as error:
-        raise click.UsageError(str(error)) from None
     return changes
 
 

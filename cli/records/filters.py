@@ -7,6 +7,7 @@ from typing import Any, Final, TypeVar
 
 import click
 
+from cli.failures import usage_errors
 from cli.terminal import echo
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -59,7 +60,7 @@ def filter_options(command: F) -> F:
             if others.get("send"):
                 raise click.UsageError(problem)
             echo(f"warning: {problem}", err=True)
-        try:
+        with usage_errors(FilterError):
             wanted = Selection(
                 exact_key=None if exact_key is None else os.fsencode(exact_key),
                 keys=map(os.fsencode, key),
@@ -70,8 +71,6 @@ def filter_options(command: F) -> F:
                 conditions_name="--where",
                 ignores_case=ignore_case,
             )
-        except FilterError as error:
-            raise click.UsageError(str(error)) from None
         return command(wanted=wanted, **others)
 
     for option in reversed(_OPTIONS):

@@ -209,10 +209,8 @@ def produce(
                 has_encoding=encoding is not None,
             )
             return run_produce.Input(source=source, records_per_second=rate, checks=checks, encoding=encoding)
-        try:
+        with failures.usage_errors(ValueError):
             csv = CsvSplitter(delimiter, skip_lines, set(json_column), set_types) if style == "csv" else None
-        except ValueError as error:
-            raise click.UsageError(str(error)) from None
         documents = run_produce.DocumentFormat(
             splitter=csv or JsonSplitter(array or None),
             to_record=record_converter(

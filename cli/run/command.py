@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 import click
 from click.core import ParameterSource
 
+from cli.failures import usage_errors
 from cli.nodes.commands import FAULTS_HELP, SET_HELP
 from cli.nodes.errors import reporting_errors
 from cli.options import parse_duration
@@ -231,11 +232,9 @@ def _security(user: str | None, names: dict[str, tuple[str, ...]], *, mutual_tls
     from tools.test_support.users import Permissions
 
     permissions = Permissions(**names)
-    try:
+    with usage_errors(RuleError):
         if user is not None:
             permissions.entries(user)
-    except RuleError as error:
-        raise click.UsageError(str(error)) from None
     return Security(user, permissions, mutual_tls)
 
 

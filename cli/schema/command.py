@@ -1,17 +1,14 @@
 """`blumfeld schema`: list, show, register, check, diff, level, delete."""
 
-from collections.abc import Callable
 from pathlib import Path
-from typing import IO, Any, TypeVar
+from typing import IO
 
 import click
 
-from cli.options import HELP_OPTIONS, format_option, parse_assignments, target_options
+from cli.options import HELP_OPTIONS, format_option, parse_assignments, stacked, target_options
 from cli.schema.options import registry_options
 from client.schemas.format import LEVELS
 from tools.registry_target import RegistryTarget
-
-F = TypeVar("F", bound=Callable[..., Any])
 
 _NUMBER = click.IntRange(1, 2**31 - 1)
 
@@ -25,36 +22,33 @@ def schema() -> None:
     """
 
 
-def _file_arguments(command: F) -> F:
-    for decorate in (
-        click.option(
-            "-I",
-            "--import-path",
-            "directories",
-            multiple=True,
-            type=click.Path(exists=True, file_okay=False, path_type=Path),
-            metavar="DIRECTORY",
-            help="Find the files that FILE imports below this directory; may be repeated.",
-        ),
-        click.option(
-            "--reference",
-            "references",
-            multiple=True,
-            callback=parse_assignments,
-            metavar="NAME=SUBJECT[@VERSION]",
-            help="A schema that FILE imports as NAME; may be repeated.",
-        ),
-        click.option(
-            "--type",
-            "schema_type",
-            type=click.Choice(["avro", "protobuf", "json"], case_sensitive=False),
-            help="[default: by the name of FILE: .avsc, .proto or .json]",
-        ),
-        click.argument("file", type=click.File("rb")),
-        click.argument("subject"),
-    ):
-        decorate(command)
-    return command
+_file_arguments = stacked(
+    click.argument("subject"),
+    click.argument("file", type=click.File("rb")),
+    click.option(
+        "--type",
+        "schema_type",
+        type=click.Choice(["avro", "protobuf", "json"], case_sensitive=False),
+        help="[default: by the name of FILE: .avsc, .proto or .json]",
+    ),
+    click.option(
+        "--reference",
+        "references",
+        multiple=True,
+        callback=parse_assignments,
+        metavar="NAME=SUBJECT[@VERSION]",
+        help="A schema that FILE imports as NAME; may be repeated.",
+    ),
+    click.option(
+        "-I",
+        "--import-path",
+        "directories",
+        multiple=True,
+        type=click.Path(exists=True, file_okay=False, path_type=Path),
+        metavar="DIRECTORY",
+        help="Find the files that FILE imports below this directory; may be repeated.",
+    ),
+)
 
 
 @schema.command("list")

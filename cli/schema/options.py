@@ -8,6 +8,7 @@ from typing import Any, TypeVar
 import click
 
 from cli.changes import may_change, refuse_or_warn
+from cli.failures import usage_errors
 from cli.options import cluster_id_of, is_on_command_line
 from client.client_file import AUTHORITY_VARIABLE, CLIENT_FILE_VARIABLE, REGISTRY_URL, SERVERS_VARIABLE, URL_VARIABLE
 from cluster.config.values import ConfigError
@@ -89,10 +90,8 @@ def check_cluster_of(registry: RegistryTarget) -> None:
         return
     if share_a_server(servers, target.bootstrap_servers):
         return
-    try:
+    with usage_errors(ConfigError):
         cluster_id = registry.cluster_id()
-    except ConfigError as error:
-        raise click.UsageError(str(error)) from None
     if cluster_id is None or cluster_id != cluster_id_of(target):
         conflict = f"the registry in {source} is not known to be that of {target.bootstrap_servers}"
         refuse_or_warn(conflict, "name the registry with --registry")

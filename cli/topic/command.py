@@ -219,11 +219,9 @@ def clear(names: tuple[str, ...], target: Target) -> None:
 
 
 def _refuse(check: Callable[[str], None], *names: str) -> None:
-    try:
+    with failures.usage_errors(ConfigError):
         for name in names:
             check(name)
-    except ConfigError as error:
-        raise click.UsageError(str(error)) from None
 
 
 def _warn_of_lost_replays(names: tuple[str, ...]) -> None:

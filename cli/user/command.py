@@ -60,10 +60,9 @@ def create(
       blumfeld user create alice --password-file alice.password
       openssl rand -hex 16 | tee bob.password | blumfeld user create bob
     """
-    from cli.password import read_password
     from cli.user import run
 
-    secret = read_password(password, file)
+    secret = run.read_password(password, file)
     failures.run(run.create(target, name, secret, mechanisms or _MECHANISMS, iterations))
 
 

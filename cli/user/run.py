@@ -1,19 +1,39 @@
 """Implements the `user` commands. Imported only when one of them runs."""
 
+import sys
 from collections.abc import Sequence
+from pathlib import Path
+
+import click
 
 from cli.connection import open_admin
-from cli.failures import fail_on_errors
+from cli.failures import fail_on_errors, usage_errors
 from cli.options import Target
 from cli.output import as_json, table
 from cli.terminal import echo, shell_word
 from client.admin.users import ScramCredentialInfo
 from client.config import client_config
+from cluster.config.values import ConfigError
 from cluster.diagnostics.printable import one_line
 from cluster.errors import KafkaError
 from cluster.security.scram import ScramMechanism
 from tools.names import check_user_name
-from tools.security import users
+from tools.security import passwords, users
+
+
+def read_password(given: str | None, file: Path | None) -> str:
+    """Return the password from the option, the file, a prompt or standard input. Raises click.ClickException."""
+    if given is not None and file is not None:
+        raise click.UsageError("--password and --password-file cannot be combined")
+    with usage_errors(ConfigError):
+        if given is not None:
+            return passwords.check_password(given, "--password")
+        if file is not None and str(file) != "-":
+            return passwords.read_password_file(file)
+        if file is None and sys.stdin.isatty():
+            password: str = click.prompt("Password", hide_input=True, confirmation_prompt=True, err=True)
+            return passwords.check_password(password, "the password")
+        return passwords.read_password(sys.stdin.buffer, "the standard input")
 
 
 async def create(target: Target, name: str, password: str, mechanisms: Sequence[str], iterations: int) -> None:

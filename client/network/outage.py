@@ -37,3 +37,26 @@ class Outage:
             return None
         reason = f"no broker has responded for {(now_ms - since_ms) // 1000} s"
         return self._error or timed_out(subject, reason, "check that the cluster is running and reachable")
+
+
+class FetchOutage(Outage):
+    """A partition's outage, which only a success ends. Otherwise a program could hide it by pausing in turn."""
+
+    __slots__ = ("_counted_ms",)
+
+    def __init__(self) -> None:
+        super().__init__()
+        #: How long it had lasted when it was suspended.
+        self._counted_ms = 0
+
+    def on_request(self, now_ms: int) -> None:
+        super().on_request(now_ms - self._counted_ms)
+
+    def suspend(self, now_ms: int) -> None:
+        """No response is needed until the next `on_request`."""
+        if self._since_ms is not None:
+            self._counted_ms, self._since_ms = now_ms - self._since_ms, None
+
+    def end(self) -> None:
+        super().end()
+        self._counted_ms = 0

@@ -116,7 +116,8 @@ def _open_by_default(properties: BrokerProperties, listeners: Listeners) -> list
 def _demands_of_keys(properties: BrokerProperties, controller_name: str) -> Iterator[Demand]:
     for prefix, key, text in (*properties.listener_keys(), *(("", *each) for each in properties.explicit.items())):
         if (match := _SECURITY_KEY.fullmatch(key)) and text.strip().lower() not in ("", "none"):
-            listener = prefix.split(".")[2].upper() if prefix else controller_name * (".controller." in key)
+            unprefixed = controller_name if ".controller." in key else ""
+            listener = prefix.split(".")[2].upper() if prefix else unprefixed
             yield Demand(prefix + key, (match["layer"] or "sasl").upper(), listener)
 
 

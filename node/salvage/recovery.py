@@ -84,7 +84,8 @@ def stored_logs(disk: Disk) -> list[StoredLog]:
 def describe(disk: Disk) -> Iterator[str]:
     """Yield lines that describe the directory's node, cluster, metadata and logs."""
     owner = read_file(disk, names.META_PROPERTIES, 4096)
-    yield from () if owner is None else owner.decode(errors="replace").splitlines()
+    if owner is not None:
+        yield from owner.decode(errors="replace").splitlines()
     yield f"metadata   {_describe_metadata(_metadata_disk(disk))}"
     for log in stored_logs(disk):
         kind = "stray log" if log.is_stray else "log"

@@ -408,9 +408,9 @@ def stop_all(cluster: LocalCluster, timeout_s: float = 30.0) -> list[int]:
     return [node.node_id for node in slow]
 
 
-def kill_all(cluster: LocalCluster, timeout_s: float = _KILL_TIMEOUT_S) -> None:
+def kill_all(cluster: LocalCluster) -> None:
     """Kill all running nodes with SIGKILL and wait for them to exit."""
-    _kill(cluster.nodes, timeout_s)
+    _kill(cluster.nodes, _KILL_TIMEOUT_S)
 
 
 def _kill(nodes: Sequence[LocalNode], timeout_s: float) -> None:

@@ -15,7 +15,7 @@ def service_fields(user: str, acls: Collection[Acl]) -> dict[str, list[Any]]:
     """Return the grants that are wholly among the user's entries, and the other entries under the key `acls`."""
     fields, present, granted = defaultdict[str, list[Any]](list), set(acls), set[Acl]()
     for grant, (resource_type, _) in GRANTS.items():
-        for name in sorted({_pattern(each) for each in present if each.resource_type is resource_type}):
+        for name in sorted({name_pattern(each) for each in present if each.resource_type is resource_type}):
             with suppress(RuleError):
                 if present.issuperset(entries := grant_entries(user, grant, name)):
                     fields[grant].append(name)
@@ -56,8 +56,8 @@ def looks_like_several(resource_type: AclResourceType, name: str) -> bool:
     return name != WILDCARD and (WILDCARD in name or ("," in name and resource_type is not AclResourceType.USER))
 
 
-def _pattern(acl: Acl) -> str:
-    return acl.resource_name + WILDCARD * (acl.pattern_type is PatternType.PREFIXED)
+def name_pattern(acl: Acl) -> str:
+    return acl.resource_name + WILDCARD if acl.pattern_type is PatternType.PREFIXED else acl.resource_name
 
 
 def _resource_fields(resource_type: AclResourceType, name: str) -> dict[str, Any]:

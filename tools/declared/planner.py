@@ -15,8 +15,9 @@ from client.wording import count
 from cluster.config.losses import consequence_of, is_same
 from cluster.config.share_defaults import DEAD_LETTER_CONFIGS, DEAD_LETTER_OPT_IN, DEAD_LETTER_TOPIC
 from cluster.metadata.topic_names import metric_name
-from cluster.security.acls import WILDCARD, Acl, PatternType, Permission
+from cluster.security.acls import WILDCARD, Acl, Permission
 from cluster.security.principals import user
+from tools.declared.grant_lines import name_pattern
 from tools.declared.model import Declaration, Service, Topic
 from tools.declared.plan import (
     AddAcls,
@@ -226,9 +227,7 @@ def _group_of(acl: Acl) -> tuple[object, ...]:
 
 
 def _resource_text(acl: Acl) -> str:
-    return (
-        f"{acl.resource_type.name.lower()}:{acl.resource_name}{WILDCARD * (acl.pattern_type is PatternType.PREFIXED)}"
-    )
+    return f"{acl.resource_type.name.lower()}:{name_pattern(acl)}"
 
 
 def _entries_text(resource: str, acls: Collection[Acl]) -> str:

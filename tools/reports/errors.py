@@ -60,7 +60,7 @@ _NEXT_STEPS: Final = {
     ErrorCode.REQUEST_TIMED_OUT: "check the cluster: blumfeld cluster status; or allow more time: --timeout 60s",
 }
 _NO_MAJORITY_ADVICE: Final = "start, resume or reconnect those controllers; if this broker is cut off, ask another one"
-_GENERIC_ADVICE: Final = ("", BROKER_UNREACHABLE_ADVICE, CLUSTER_UNREACHABLE_ADVICE)
+GENERIC_ADVICE: Final = ("", BROKER_UNREACHABLE_ADVICE, CLUSTER_UNREACHABLE_ADVICE)
 
 
 def kind_of(error: KafkaError) -> ErrorKind:
@@ -71,7 +71,7 @@ def describe_error(error: KafkaError, local_directory: Path | None) -> str:
     """Return the one-line message for `error`. `local_directory` is that of the cluster, if it is a local one."""
     subject, advice = (error.subject, error.advice) if isinstance(error, ClientError) else ("", "")
     advice = advice.removeprefix(f"{CHECK_ADVICE}; ")
-    if error.code is ErrorCode.NETWORK_EXCEPTION and advice not in _GENERIC_ADVICE:
+    if error.code is ErrorCode.NETWORK_EXCEPTION and advice not in GENERIC_ADVICE:
         # The library has diagnosed a specific cause, so keep its advice.
         return one_line(str(error))
     # A network error that concerns no broker, such as a failed token request, keeps its own advice.

@@ -29,10 +29,6 @@ class RecordFilter:
     field: str = ""
     ignores_case: bool = False
 
-    @property
-    def is_empty(self) -> bool:
-        return not (self.key or self.header or self.text or self.field)
-
     def matches(self, record: ConsumerRecord) -> bool:
         """The caller has decoded the key and the value."""
         key, value, text = record.key or b"", record.value or b"", self.text

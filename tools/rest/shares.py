@@ -23,8 +23,8 @@ class Shares:
     def take(self, user: str, amount: int = 1) -> None:
         """Raises RestError, and then takes nothing."""
         used = self._used.get(user, 0) + amount
-        is_small = used <= self._limit // _SMALL_SHARE_DIVISOR
-        if self._total + amount > self._limit + is_small * self._limit // _RESERVE_DIVISOR:
+        reserve = self._limit // _RESERVE_DIVISOR if used <= self._limit // _SMALL_SHARE_DIVISOR else 0
+        if self._total + amount > self._limit + reserve:
             raise RestError(Code.TOO_MANY, self._refusal)
         self._used[user] = used
         self._total += amount

@@ -103,10 +103,10 @@ class _Index:
         return known[bisect_right(known, low) : bisect_left(known, high)]
 
 
-def analyse(operations: Sequence[Operation], *, dense: bool = True, order_of_time: bool = True) -> list[Anomaly]:
+def analyse(operations: Sequence[Operation], *, dense: bool = True) -> list[Anomaly]:
     """Return all anomalies. Lost writes are found only if the history has a final read.
 
-    Clear `dense` if transaction markers take up offsets, and `order_of_time` if the processes' clocks differ.
+    Clear `dense` if transaction markers take up offsets.
     """
     index = _Index(operations)
     found = [
@@ -117,9 +117,7 @@ def analyse(operations: Sequence[Operation], *, dense: bool = True, order_of_tim
     ]
     if any(operation.final for operation in operations):
         found += _check_final_read(operations, index, dense=dense)
-    if order_of_time:
-        found += _check_ack_order(operations)
-    return found
+    return [*found, *_check_ack_order(operations)]
 
 
 def lost_items(acknowledged: Sequence[T], stored: Iterable[T]) -> list[T]:

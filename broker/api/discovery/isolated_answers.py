@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from enum import Enum, auto
 from typing import Final
 
+from broker.api.share.lazy import SHARE_APIS
 from cluster.errors import ErrorCode
 from cluster.wire.messages import (
     acls,
@@ -30,9 +31,6 @@ from cluster.wire.messages import (
     quotas,
     sasl,
     scram,
-    share_fetch,
-    share_groups,
-    share_state,
     streams_groups,
     topic_partitions,
     topics,
@@ -147,19 +145,8 @@ _APIS: Final[Mapping[Answer, tuple[Api, ...]]] = {
         streams_groups.STREAMS_GROUP_HEARTBEAT,
         streams_groups.STREAMS_GROUP_DESCRIBE,
         streams_groups.TOPOLOGY_DESCRIPTION_UPDATE,
-        share_groups.SHARE_GROUP_HEARTBEAT,
-        share_groups.SHARE_GROUP_DESCRIBE,
-        share_groups.DESCRIBE_SHARE_GROUP_OFFSETS,
-        share_groups.ALTER_SHARE_GROUP_OFFSETS,
-        share_groups.DELETE_SHARE_GROUP_OFFSETS,
-        # A leader confirms an acknowledgement only after the share coordinator has stored it.
-        share_fetch.SHARE_FETCH,
-        share_fetch.SHARE_ACKNOWLEDGE,
-        share_state.INITIALIZE_SHARE_GROUP_STATE,
-        share_state.READ_SHARE_GROUP_STATE,
-        share_state.WRITE_SHARE_GROUP_STATE,
-        share_state.DELETE_SHARE_GROUP_STATE,
-        share_state.READ_SHARE_GROUP_STATE_SUMMARY,
+        # This includes ShareFetch: a leader confirms an acknowledgement only after the coordinator has stored it.
+        *SHARE_APIS,
         transactions.ADD_PARTITIONS_TO_TXN,
         transactions.ADD_OFFSETS_TO_TXN,
         transactions.TXN_OFFSET_COMMIT,

@@ -3,13 +3,12 @@
 from broker.coordinator.groups.group import GroupContext
 from broker.coordinator.groups.shard import GroupShard
 from broker.coordinator.runtime import Coordinator, CoordinatorLogs
-from broker.coordinator.shard import Event, Query
+from broker.coordinator.shard import Event
 from cluster.seams import Clock, Spawner
 
 GroupCoordinator = Coordinator[GroupShard]
 #: The requests that a group shard accepts; see `coordinator.shard`.
 GroupEvent = Event[GroupShard]
-GroupQuery = Query[GroupShard]
 
 
 def group_coordinator(

@@ -241,7 +241,8 @@ class _Import:
         listed_size, has_aborts = self._listed.get(base, (0, True))
         size = self._sizes.get(base)
         if size is None:
-            return SegmentEntry(base, synced_end, max(listed_size, HEADER_SIZE) * (synced_end > base), txn_index=None)
+            lost_size = max(listed_size, HEADER_SIZE) if synced_end > base else 0
+            return SegmentEntry(base, synced_end, lost_size, txn_index=None)
         # The format of this index has no checksum, so it is made again.
         txn_index = None if has_aborts or (base, names.TXN_INDEX_SUFFIX) in self._found else EMPTY
         is_short = size < listed_size and self._end_of(base, synced_end)[1] < (following or synced_end)
@@ -254,9 +255,8 @@ class _Import:
         gap_index = self._gap_index(base, None if is_short else following)
         if synced_end == following:
             is_emptied = not size and gap_index == EMPTY
-            return SegmentEntry(
-                base, synced_end, max(listed_size * is_short, size, is_emptied), 0, txn_index, gap_index
-            )
+            synced_size = max(listed_size if is_short else 0, size, is_emptied)
+            return SegmentEntry(base, synced_end, synced_size, 0, txn_index, gap_index)
         synced_size, end_offset = self._end_of(base, synced_end)
         if end_offset < synced_end:
             # Synced batches are corrupt or cut off.

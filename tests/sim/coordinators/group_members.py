@@ -312,8 +312,8 @@ class Member:
         return low + (high - low) * self._rng.random()
 
     async def _attend(self) -> None:
-        if self._session.background_error is not None:
-            raise self._session.background_error
+        if self._cluster.background.failure is not None:
+            raise self._cluster.background.failure
         error = self.membership.error
         if error is not None:
             if error.code not in _RESTART_ERRORS:

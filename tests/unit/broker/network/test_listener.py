@@ -13,7 +13,7 @@ import uvloop
 from broker.api.discovery.api_versions import ApiVersionsApi
 from broker.network.connection import ClientConnection
 from broker.network.limits import ConnectionLimits
-from broker.network.listener import Connections, ListenerLimits
+from broker.network.listener import Connections
 from broker.quotas.client_quotas import ClientQuotas
 from broker.quotas.connection_quotas import ConnectionQuotas
 from broker.requests.registry import ApiTable
@@ -40,8 +40,7 @@ LIMITS = ConnectionLimits(request_bytes=1 << 20, queued_bytes=1 << 20)
 def connections(clock: Clock, *, most: int = 100, idle_ms: int = 1000, **settings: int) -> Connections:
     given = {"max.connections": str(most)} | {key.replace("_", "."): str(value) for key, value in settings.items()}
     connection_quotas = ConnectionQuotas(BrokerProperties.of(given), ClientQuotas(), 1 << 20)
-    limits = ListenerLimits(connection=LIMITS, max_idle_ms=idle_ms)
-    return Connections(limits=limits, connection_quotas=connection_quotas, clock=clock)
+    return Connections(max_idle_ms=idle_ms, connection_quotas=connection_quotas, clock=clock)
 
 
 class Opened:

@@ -175,7 +175,7 @@ def test_memory_is_reserved_per_record_and_released_with_the_batch() -> None:
     made = accumulator(buffer_memory=1000)
     put_batches(made, 1)
     used = record_size(record("x" * 150))
-    assert made.used_bytes == used
+    assert made.memory.size_bytes - made.memory.free_bytes == used
     assert made.has_capacity(1000 - used)
     assert not made.has_capacity(1001 - used)
     made.on_acknowledged(drain(made))

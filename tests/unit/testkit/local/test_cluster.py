@@ -52,7 +52,7 @@ def test_a_moved_cluster_takes_its_data_with_it(tmp_path):
     (tmp_path / "lab").rename(tmp_path / "moved")
     config = load(tmp_path / "moved").node(1).config()
     assert config.log_dir == str(tmp_path / "moved/node-1/data")
-    assert str(config.certificates.trust_store) == str(tmp_path / "moved/ca.pem")
+    assert str(config.controller_link.tls.stores.trust_store) == str(tmp_path / "moved/ca.pem")
 
 
 def test_a_moved_cluster_takes_its_store_with_it(tmp_path):

@@ -9,7 +9,7 @@ from broker.api.groups.consumer_groups import ConsumerGroupsApi
 from broker.api.groups.protocols import GroupProtocols
 from broker.api.operations import GROUP_OPERATIONS
 from broker.coordinator.effects import Effects, Waiter
-from broker.coordinator.groups.coordinator import GroupEvent, GroupQuery
+from broker.coordinator.groups.coordinator import GroupEvent
 from broker.requests.registry import ApiTable
 from broker.requests.responses import RequestContext
 from cluster.errors import ErrorCode, KafkaError
@@ -58,10 +58,10 @@ class OneShard:
         for reply in effects.replies:
             reply.waiter.respond(reply.response)
 
-    def query(self, key: str, query: GroupQuery, waiter: Waiter) -> None:
+    def query(self, key: str, query, waiter: Waiter) -> None:
         self.submit(key, lambda shard, now: query(shard), waiter)
 
-    def query_partition(self, partition: int, query: GroupQuery, waiter: Waiter) -> None:
+    def query_partition(self, partition: int, query, waiter: Waiter) -> None:
         self.query("", query, waiter)
 
 
