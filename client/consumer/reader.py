@@ -8,10 +8,8 @@ Source: KIP-41 (max.poll.records), KIP-62 (max.poll.interval.ms).
 """
 
 import asyncio
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from contextlib import suppress
-from itertools import groupby
-from operator import itemgetter
 from typing import Any, Final
 
 from client.arguments import check_integer
@@ -26,7 +24,7 @@ from client.consumer.health import ConsumerHealth, HealthReporter, PollActivity,
 from client.consumer.last_records import LastRecords
 from client.consumer.open_records import OpenRecords
 from client.consumer.progress import Progress, RecordHolder
-from client.consumer.ready_records import ReadyRecords
+from client.consumer.ready_records import ReadyRecords, group_by_partition
 from client.consumer.rebalances import Rebalances
 from client.consumer.record_reader import ConsumerRecord
 from client.consumer.run.status import RunStatus
@@ -36,7 +34,6 @@ from client.group.membership import Callback
 from client.network.client import Cluster
 from client.network.retry import Deadline
 from client.offsets import READ_COMMITTED, READ_UNCOMMITTED
-from client.serializers import KeyT, ValueT
 from client.signals import StopSignals
 from cluster.ids import TopicPartition
 
@@ -305,15 +302,6 @@ class Reader:
     def _check_no_holder(self) -> None:
         if self.progress.holder is not None:
             raise RuntimeError("poll cannot be called during run(), which gives every record to its handler")
-
-
-def group_by_partition(
-    records: Iterable[ConsumerRecord[KeyT, ValueT]],
-) -> dict[TopicPartition, list[ConsumerRecord[KeyT, ValueT]]]:
-    by_partition: dict[TopicPartition, list[ConsumerRecord[KeyT, ValueT]]] = {}
-    for partition, run in groupby(records, itemgetter(0, 1)):
-        by_partition.setdefault(TopicPartition(*partition), []).extend(run)
-    return by_partition
 
 
 def _fetcher_settings(config: ConsumerConfig, isolation_level: int) -> FetcherSettings:

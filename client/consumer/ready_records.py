@@ -5,7 +5,7 @@ read them. So they are only changed by single operations of a deque, and are ite
 """
 
 from collections import deque
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from itertools import groupby, repeat, starmap
 from operator import itemgetter
@@ -34,7 +34,7 @@ class ReadyRecords:
         #: The `in_hand` of the last `discard`, its length, and its records of the partitions that are not discarded.
         self._grouped_hand: Sequence[ConsumerRecord] = ()
         self._grouped_count = 0
-        self._groups: dict[tuple[str, int], list[ConsumerRecord]] = {}
+        self._groups: dict[TopicPartition, list[ConsumerRecord]] = {}
         #: The offset at which a deserializer has stopped each partition, until the partition returns a record.
         self._stops: dict[tuple[str, int], tuple[int, Outage]] = {}
 
@@ -125,7 +125,7 @@ class ReadyRecords:
         """Like `next_offsets`, for the records in hand."""
         return first_offsets([record for record in self.in_hand if id(record) not in self._discarded])
 
-    def discard(self, partitions: Collection[tuple[str, int]]) -> dict[TopicPartition, int]:
+    def discard(self, partitions: Collection[TopicPartition]) -> dict[TopicPartition, int]:
         """Remove the records of some partitions. Return the first offset of each that was not in hand."""
         removed, in_hand = self.remove(partitions.__contains__), self._in_hand_by_partition()
         self._discarded |= {id(each): each for partition in partitions for each in in_hand.pop(partition, ())}
@@ -139,15 +139,13 @@ class ReadyRecords:
             if id(each) in self._discarded or each.offset < offsets.get(each[:2], 0)
         }
 
-    def _in_hand_by_partition(self) -> dict[tuple[str, int], list[ConsumerRecord]]:
+    def _in_hand_by_partition(self) -> dict[TopicPartition, list[ConsumerRecord]]:
         """A program may seek in each of its partitions after one poll, so the records are grouped only once."""
         hand = self.in_hand
         if hand is not self._grouped_hand or len(hand) != self._grouped_count:
             # Another thread may be filling the list.
             records = tuple(hand)
-            self._grouped_hand, self._grouped_count, self._groups = hand, len(records), {}
-            for partition, run in groupby(records, itemgetter(0, 1)):
-                self._groups.setdefault(partition, []).extend(run)
+            self._grouped_hand, self._grouped_count, self._groups = hand, len(records), group_by_partition(records)
             self._discarded = {key: self._discarded[key] for key in self._discarded.keys() & map(id, records)}
         return self._groups
 
@@ -159,6 +157,13 @@ class ReadyRecords:
             rest.extendleft(iter(self.records.pop, None))
         self.records.extend([record for record in rest if not is_removed(record[:2])])
         return first_offsets([record for record in rest if is_removed(record[:2])])
+
+
+def group_by_partition(records: Iterable[ConsumerRecord]) -> dict[TopicPartition, list[ConsumerRecord]]:
+    by_partition: dict[TopicPartition, list[ConsumerRecord]] = {}
+    for partition, run in groupby(records, itemgetter(0, 1)):
+        by_partition.setdefault(TopicPartition(*partition), []).extend(run)
+    return by_partition
 
 
 def first_offsets(records: Sequence[ConsumerRecord]) -> dict[TopicPartition, int]:

@@ -1,14 +1,14 @@
 """The jobs of a share group, for a worker."""
 
-import asyncio
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final
+from typing import Final
 
 from client.consumer.run.handlers import Steps, span_of
 from client.consumer.run.jobs import Job
 from client.consumer.run.options import ConcurrentOptions
 from client.consumer.run.outcomes import Failure, failure_of
+from client.consumer.run.source import LAST_COMMIT_MS, READ_MS
 from client.consumer.run.status import Standing, Standings
 from client.consumer.run.worker import source_of_handler
 from client.errors import closed_error, timed_out
@@ -19,9 +19,6 @@ from client.share.record import for_handler
 from cluster.errors import KafkaError
 from cluster.ids import TopicIdPartition, TopicPartition
 
-_READ_MS: Final = 1000
-#: The longest wait for the acknowledgements at the end of `run`. The consumer's `close` sends the rest.
-_LAST_COMMIT_MS: Final = 5000
 _COORDINATOR_ADVICE: Final = "run `blumfeld cluster status`, and look for the share coordinator"
 
 
@@ -42,18 +39,6 @@ class QueueSource:
         #: When a check of health has first seen each assigned partition.
         self._assigned_ms: dict[TopicIdPartition, int] = {}
 
-    @property
-    def is_stopped(self) -> bool:
-        return self._reader.is_stopped
-
-    @property
-    def has_left(self) -> bool:
-        return self._reader.has_left
-
-    @property
-    def closing_task(self) -> "asyncio.Task[Any] | None":
-        return self._reader.closing_task
-
     def wakeup(self) -> None:
         self._reader.notify()
 
@@ -67,7 +52,7 @@ class QueueSource:
         if not self._reader.is_closed:
             # Failed acknowledgements are logged where they fail.
             with suppress(KafkaError):
-                await self._reader.commit(_LAST_COMMIT_MS)
+                await self._reader.commit(LAST_COMMIT_MS)
 
     async def read(self) -> None:
         reader, scheduler = self._reader, self.scheduler
@@ -78,7 +63,7 @@ class QueueSource:
             return
         self._fetch_loop.retrying_count = len(scheduler.failing)
         self._fetch_loop.want(reader.config.max_poll_records if scheduler.wants_records else 0)
-        await reader.wait(reader.cluster.deadline(min(_READ_MS, reader.config.max_poll_interval_ms // 4 + 1)))
+        await reader.wait(reader.cluster.deadline(min(READ_MS, reader.config.max_poll_interval_ms // 4 + 1)))
 
     def _keep_failing_jobs(self) -> None:
         """max.poll.interval.ms limits one attempt, and not the retries of a job."""

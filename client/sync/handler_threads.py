@@ -8,6 +8,7 @@ import contextvars
 import inspect
 import threading
 from collections.abc import Callable
+from contextlib import nullcontext
 from functools import partial
 from typing import Any, Final
 
@@ -89,11 +90,8 @@ class _HandlerThreads:
 
     def _handle(self, item: Any) -> BaseException | None:
         try:
-            if self._span is None:
-                result = self._call_function(item)
-            else:
-                with self._span(item):
-                    result = self._call_function(item)
+            with nullcontext() if self._span is None else self._span(item):
+                result = self._function(item if self._decode is None else self._decode(item))
         except BaseException as error:
             return error
         if result is None or not (
@@ -103,6 +101,3 @@ class _HandlerThreads:
         if inspect.iscoroutine(result):
             result.close()
         return UnusableHandler(_NOT_BLOCKING)
-
-    def _call_function(self, item: Any) -> object:
-        return self._function(item if self._decode is None else self._decode(item))

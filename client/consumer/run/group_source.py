@@ -24,7 +24,7 @@ from client.consumer.run.handlers import Steps, span_of
 from client.consumer.run.jobs import Job
 from client.consumer.run.options import BatchOptions, RunOptions
 from client.consumer.run.record_scheduler import RecordScheduler
-from client.consumer.run.source import NoDeadLetter
+from client.consumer.run.source import LAST_COMMIT_MS, READ_MS, NoDeadLetter
 from client.consumer.run.status import RunTotals, Standing, Standings
 from client.consumer.run.worker import SLOW_HANDLER_ADVICE, source_of_handler
 from client.group.membership import Callback, Revoked
@@ -38,7 +38,6 @@ from cluster.ids import TopicPartition
 if TYPE_CHECKING:
     from client.consumer.run.dead_letters import DeadLetters
 
-_READ_MS: Final = 1000
 #: How often a revocation looks whether its handlers have ended.
 _REVOCATION_CHECK_MS: Final = 50
 #: While enough jobs are ready, reads are so far apart. A full window would otherwise cost a read for each record.
@@ -47,8 +46,6 @@ _BACKLOG_MS: Final = 20
 _POLLS_AT_ONCE: Final = 4
 #: Health sees only commits, so there are at least so many within `stall_ms`.
 _COMMITS_PER_STALL: Final = 6
-#: The longest wait for the commit at the end of `run`. If it fails, the consumer's `close` tries again.
-_LAST_COMMIT_MS: Final = 5000
 _ROW_PREFIX: Final = "blumfeld.dead_letters_in_a_row="
 
 
@@ -89,18 +86,6 @@ class GroupSource:
         #: The partitions of the last check of health.
         self._watched: Collection[TopicPartition | None] = ()
 
-    @property
-    def is_stopped(self) -> bool:
-        return self._reader.is_stopped
-
-    @property
-    def has_left(self) -> bool:
-        return self._reader.has_left
-
-    @property
-    def closing_task(self) -> "asyncio.Task[Any] | None":
-        return self._reader.closing_task
-
     def wakeup(self) -> None:
         self._reader.wakeup()
 
@@ -125,7 +110,7 @@ class GroupSource:
             if self._dead_letters is not None:
                 await self._dead_letters.close()
             if not reader.is_closed:
-                await reader.commits.commit_automatically(reader.cluster.deadline(_LAST_COMMIT_MS))
+                await reader.commits.commit_automatically(reader.cluster.deadline(LAST_COMMIT_MS))
         finally:
             if not reader.is_closed:
                 reader.rebalances.on_run_ended()
@@ -141,7 +126,7 @@ class GroupSource:
         await reader.cluster.background.let_run()
         timeout_ms = _REVOCATION_CHECK_MS
         if self._revocation is None:
-            timeout_ms = max(timeout_ms, min(_READ_MS, reader.commits.interval_ms))
+            timeout_ms = max(timeout_ms, min(READ_MS, reader.commits.interval_ms))
         self._read_count = 0
         if not reader.is_stopped:
             await reader.wait_for(self._take, self._may_start, reader.cluster.deadline(timeout_ms), was_stopped=False)
@@ -222,7 +207,7 @@ class GroupSource:
 
     def _commit_row(self) -> None:
         """Even a killed process must leave its number of dead letters in a row. Automatic commits retry this."""
-        if not (self.scheduler.is_stopped or self.is_stopped):
+        if not (self.scheduler.is_stopped or self._reader.is_stopped):
             commits = self._reader.commits
             commits.send_in_background(commits.begin(None), lambda *_: None)
 

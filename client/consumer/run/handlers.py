@@ -49,9 +49,16 @@ class CoroutineHandler:
 
     def __init__(self, function: Callable[[Any], object], steps: Steps) -> None:
         self._function = function
-        self._decode = steps.decode
+        self._decode, self._span = steps
 
     def call(self, item: Any) -> Awaitable[object]:
+        return self._start(item) if self._span is None else self._trace(self._span(item), item)
+
+    async def _trace(self, span: AbstractContextManager[None], item: Any) -> None:
+        with span:
+            await self._start(item)
+
+    def _start(self, item: Any) -> Awaitable[object]:
         result = self._function(item if self._decode is None else self._decode(item))
         if type(result) is not CoroutineType and not inspect.isawaitable(result):
             raise UnusableHandler(
@@ -62,18 +69,3 @@ class CoroutineHandler:
 
     def close(self) -> None:
         pass
-
-
-class TracedCoroutineHandler(CoroutineHandler):
-    def __init__(self, function: Callable[[Any], object], steps: Steps) -> None:
-        assert steps.span is not None
-        super().__init__(function, steps)
-        self._span = steps.span
-
-    async def call(self, item: Any) -> None:
-        with self._span(item):
-            await super().call(item)
-
-
-def coroutine_handler(function: Callable[[Any], object], steps: Steps) -> Handler:
-    return (CoroutineHandler if steps.span is None else TracedCoroutineHandler)(function, steps)

@@ -3,31 +3,15 @@
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
-from typing import Any, Generic, Protocol, TypeVar
+from typing import Any, Generic, TypeVar
 
-from client.consumer.health import ConsumerHealth
-from client.consumer.run.handlers import Handler, Steps, coroutine_handler
+from client.consumer.run.handlers import CoroutineHandler, Handler, Steps
 from client.consumer.run.options import WorkerOptions, check_handler
-from client.consumer.run.source import Source
-from client.consumer.run.status import RunStatus
+from client.consumer.run.source import Member, Source
 from client.consumer.run.worker import Worker
-from client.network.client import Cluster
 from client.signals import StopSignals
 
 OptionsT = TypeVar("OptionsT", bound=WorkerOptions)
-
-
-class Member(Protocol):
-    """The reader of either kind of consumer."""
-
-    cluster: Cluster
-    status: RunStatus
-    group_id: str
-    is_stopped: bool
-    is_closed: bool
-
-    def stop(self) -> None: ...
-    def health(self) -> ConsumerHealth: ...
 
 
 class Runs(Generic[OptionsT]):
@@ -39,7 +23,7 @@ class Runs(Generic[OptionsT]):
     async def run(self, handler: Callable[[Any], object], options: OptionsT) -> None:
         """Run a handler that is a coroutine function."""
         with self.calling(handler, options):
-            if (failure := await self.work(partial(coroutine_handler, handler), options)) is not None:
+            if (failure := await self.work(partial(CoroutineHandler, handler), options)) is not None:
                 raise failure
 
     @contextmanager
@@ -70,7 +54,7 @@ class Runs(Generic[OptionsT]):
                 from client.consumer.run.health_port import HealthPort
 
                 stack.enter_context(HealthPort(options.health_listener, member.group_id, member.health))
-            self._worker = worker = Worker(source, create_handler(source.steps), member.cluster, status)
+            self._worker = worker = Worker(source, create_handler(source.steps), member)
             try:
                 await worker.run()
             finally:

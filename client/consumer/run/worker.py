@@ -14,9 +14,8 @@ from client.consumer.run.handlers import Handler, UnusableHandler
 from client.consumer.run.jobs import Job
 from client.consumer.run.outcomes import Failure, failure_of
 from client.consumer.run.scheduler import AfterFailure
-from client.consumer.run.source import NoDeadLetter, Source
-from client.consumer.run.status import CHECK_MS, RunStatus
-from client.network.client import Cluster
+from client.consumer.run.source import Member, NoDeadLetter, Source
+from client.consumer.run.status import CHECK_MS
 from client.network.problem_log import log
 from client.producer.handler_sends import HandlerSends, handler_sends
 from client.wording import count, describe_exception
@@ -51,13 +50,14 @@ source_of_handler: Final[ContextVar[Source | None]] = ContextVar("source_of_hand
 class Worker:
     """Serves one call of `run`."""
 
-    def __init__(self, source: Source, handler: Handler, cluster: Cluster, status: RunStatus) -> None:
+    def __init__(self, source: Source, handler: Handler, member: Member) -> None:
         self._source = source
         self._scheduler = source.scheduler
         self._handler = handler
-        self._cluster = cluster
-        self._clock = cluster.clock
-        self._status = status
+        self._member = member
+        self._cluster = member.cluster
+        self._clock = member.cluster.clock
+        self._status = member.status
         self._loop = asyncio.get_running_loop()
         self._reading_task = asyncio.current_task()
         #: An ordered set, which keeps the simulation deterministic.
@@ -79,7 +79,7 @@ class Worker:
         try:
             self._check_health()
             await self._source.open()
-            while not self._source.is_stopped and self.failure is None:
+            while not self._member.is_stopped and self.failure is None:
                 await self._source.read()
                 self._on_schedule_changed()
         except Exception as error:
@@ -137,7 +137,7 @@ class Worker:
 
     def _may_start(self) -> bool:
         if self._clock.now_ms() < self._turn_due_ms:
-            return not self._source.is_stopped
+            return not self._member.is_stopped
         if not self._is_turn_scheduled:
             self._is_turn_scheduled = True
             self._loop.call_soon(self._count_down_turn, _ITERATIONS_PER_TURN)
@@ -204,7 +204,7 @@ class Worker:
         failure = failure_of(error, job.records)
         if isinstance(error, asyncio.CancelledError):
             # A program that shuts down may cancel all its tasks, which says nothing about the record.
-            if self._source.is_stopped or (self._reading_task is not None and self._reading_task.cancelling()):
+            if self._member.is_stopped or (self._reading_task is not None and self._reading_task.cancelling()):
                 failure = Failure.OUTAGE
             cancellation, error = error, RuntimeError("the handler was cancelled")
             error.__cause__ = cancellation
@@ -264,7 +264,7 @@ class Worker:
             try:
                 if self._handler.is_cancellable:
                     for slot in self._slots:
-                        if slot is not self._source.closing_task:
+                        if slot is not self._member.closing_task:
                             slot.cancel()
                     await self._wait_for_slots(_CANCELLED_MS)
             finally:
@@ -272,7 +272,7 @@ class Worker:
 
     async def _wait_for_handlers(self) -> None:
         deadline, notice = self._cluster.deadline(self._source.handler_wait_ms), self._cluster.deadline(_STOP_NOTICE_MS)
-        while self._slots and not self._source.has_left:
+        while self._slots and not self._member.has_left:
             await self._wait_for_slots(deadline.cap(_STOP_CHECK_MS))
             if not deadline.remaining_ms():
                 return
