@@ -103,7 +103,8 @@ class QueueSource:
                 # Without the share coordinator, no job is finished, even if the handlers return.
                 standings[partition] = Standing(None, is_waiting=True)
             else:
-                standings.setdefault(partition, Standing(held and held.offset, is_unknown or held is not None))
+                standing = Standing(None, is_unknown) if held is None else Standing(held.offset, is_waiting=True)
+                standings.setdefault(partition, standing)
         standings[None] = self._standing_of_worker(now_ms)
         return standings
 
@@ -126,4 +127,4 @@ class QueueSource:
         held = next((each for key, each in loop.held_back.items() if reader.partition_of(key) == partition), None)
         if self.scheduler.oldest_started(partition) is not None and (held is None or held.offset >= 0):
             return None
-        return reader.group_trouble() or loop.fetch_error or (held and timed_out("", held.reason, ""))
+        return reader.group_trouble() or loop.fetch_error or (None if held is None else timed_out("", held.reason, ""))
