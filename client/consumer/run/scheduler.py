@@ -180,8 +180,8 @@ class Scheduler(ABC):
             self.held.add(job)
             return False
         if job in self.held:
-            # This attempt may have begun before the success that has ended the row.
-            self.held.remove(job)
+            # This attempt may have begun before the success that has ended the row, so it is not the last.
+            self._may_release_held = True
             return False
         self._totals.dead_letters_in_a_row += 1
         job.failures.unexplained = 0

@@ -49,6 +49,7 @@ from cluster.wire.messages.sasl import SASL_AUTHENTICATE, SASL_HANDSHAKE, SaslHa
 from cluster.wire.registry import APIS
 from cluster.wire.requests import decode_request, decode_request_header
 from cluster.wire.schema import Api, Request, Response
+from tests.sim.simulator.host import SimRng
 from tests.unit.client.fake_groups import FakeGroups
 from tests.unit.client.fake_logins import FakeLogin, FakeLogins
 from tests.unit.client.fake_rights import FakeRights
@@ -191,6 +192,8 @@ class FakeCluster:
         logins: FakeLogins | None = None,
     ) -> None:
         self.cluster_id = "fake"
+        #: For clients in virtual time, so that their jitter is the same in each run.
+        self.rng = SimRng(0)
         self.tls = tls
         self.logins = logins
         # Its commits have topic names, as those of Apache Kafka 4.0.

@@ -44,7 +44,7 @@ def new_consumer(fake, kind=Consumer, **more):
     functions = {name: more.pop(name) for name in list(more) if name.endswith("deserializer")}
     given = settings(fake, **more)
     config = consumer_config(given)
-    cluster = Cluster(config, auto_create=config.allow_auto_create_topics, clock=LoopClock())
+    cluster = Cluster(config, auto_create=config.allow_auto_create_topics, clock=LoopClock(), rng=fake.rng)
     return kind(given, cluster=cluster, **functions)
 
 

@@ -21,10 +21,10 @@ def record(offset, key=None, partition=0, value=b""):
     return made
 
 
-def scheduler_with(concurrency=2, order="key", retries=2, **more):
+def scheduler_with(concurrency=2, order="key", retries=2, letters_max=None, **more):
     options = WorkerOptions(backoff_max_ms=250, **more)
     return RecordScheduler(
-        options, RunTotals(), order=order, concurrency=concurrency, retries=retries, letters_max=None
+        options, RunTotals(), order=order, concurrency=concurrency, retries=retries, letters_max=letters_max
     )
 
 
@@ -97,6 +97,26 @@ def test_the_backoff_doubles_up_to_its_limit_until_the_retries_are_used():
         assert scheduler.start_next() is None
         scheduler.on_time(now_ms := now_ms + delay_ms)
     assert scheduler.on_failed(scheduler.start_next(), Failure.UNEXPLAINED, "", now_ms, 0.5) is AfterFailure.GIVE_UP
+
+
+@pytest.mark.parametrize("is_running", [False, True])
+def test_a_held_record_gets_its_last_attempt_without_a_backoff_after_a_success(is_running):
+    scheduler = scheduler_with(order="none", retries=0, letters_max=1)
+    scheduler.add([record(0), record(1)], (), 0)
+    dead, held = scheduler.start_next(), scheduler.start_next()
+    assert scheduler.on_failed(dead, Failure.UNEXPLAINED, "", 0, 0.5) is AfterFailure.GIVE_UP
+    scheduler.finish(dead, is_done=True)
+    assert scheduler.on_failed(held, Failure.UNEXPLAINED, "", 0, 0.5) is AfterFailure.HOLD
+    scheduler.on_time(now_ms := 100 if is_running else 0)
+    assert scheduler.start_next() is (held if is_running else None)
+    scheduler.add([record(2)], (), now_ms)
+    scheduler.on_succeeded(scheduler.start_next())
+    scheduler.on_time(now_ms)
+    if is_running:
+        assert scheduler.on_failed(held, Failure.UNEXPLAINED, "", now_ms, 0.5) is not AfterFailure.GIVE_UP
+        scheduler.on_time(now_ms)
+    assert scheduler.start_next() is held
+    assert scheduler.on_failed(held, Failure.UNEXPLAINED, "", now_ms, 0.5) is AfterFailure.GIVE_UP
 
 
 @pytest.mark.parametrize("retries", [0, 5])
