@@ -22,6 +22,8 @@ from results import IN_MEMORY
 
 from testkit.local.certificate_authority import make_certificates
 
+#: The value of `log.flush.interval.messages` with which writes are acknowledged from the page cache.
+NEVER_FLUSH = str(2**63 - 1)
 NODES = (1, 2, 3)
 _PORTS = range(22092, 30_000, 10)
 #: The offset of the controller ports from the broker ports, in both clusters.

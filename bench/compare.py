@@ -5,7 +5,7 @@
     make -C bench PICK=app-2,latency ROUNDS=1     the workloads with these name prefixes, one round of each
     make -C bench OLD=a23feafb                    also that commit, to find regressions
     make -C bench ADD=1                           go on after an interrupted run
-    make -C bench PAGE=1                          write the latest results into docs/performance.md and README.md
+    make -C bench PAGE=1                          write the latest results into docs/performance.md
 
 Results are saved after each workload. Each figure is the median of the rounds, followed by the minimum and the maximum.
 Ratios are Blumfeld / Apache Kafka. README.md in this directory has the method and the other options.
@@ -64,6 +64,8 @@ _SERVER_SETTINGS = {
     "log.retention.check.interval.ms": "5000",
     "log.cleaner.backoff.ms": "2000",
     "log.segment.delete.delay.ms": "1000",
+    # Apache Kafka's default. flushing.py compares the two products with and without flushing.
+    "log.flush.interval.messages": clusters.NEVER_FLUSH,
 }
 #: What a build is made of.
 _PACKAGES = ("blumfeld", "broker", "cli", "client", "cluster", "controller", "node", "testkit", "tools")
@@ -80,7 +82,7 @@ class Session:
     def run(self) -> None:
         picked, rounds = self._options.picked, self._options.rounds or 1
         if START.name in picked:
-            count = rounds if self._options.quick else max(rounds, plan.RANGE_ROUNDS)
+            count = rounds if self._options.quick else max(rounds, plan.START_ROUNDS)
             self._record(START.name, partial(self._new_cluster_rounds, START.name, START.run, count))
         for tls, workloads in ((False, plan.PLAINTEXT), (True, WITH_TLS)):
             if due := [workload for workload in workloads if workload.name in picked]:
@@ -219,7 +221,7 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--pick", default="", help="beginnings of the workloads' names, with commas; or main")
     parser.add_argument(
-        "--rounds", type=int, help=f"how many count ({ROUNDS}; start at least {plan.RANGE_ROUNDS}; long ones 1)"
+        "--rounds", type=int, help=f"how many count ({ROUNDS}; start at least {plan.START_ROUNDS}; long ones 1)"
     )
     parser.add_argument("--duration", type=int, default=SUSTAINED_S, help="seconds of a sustained run (%(default)s)")
     parser.add_argument("--warm-up", type=int, help=f"seconds for each warm-up after the first ({warm_up.LIMIT_S})")

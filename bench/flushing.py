@@ -1,7 +1,8 @@
 """Compares Blumfeld with Apache Kafka, each with and without a flush before every acknowledgement.
 
 One cluster of each runs all workloads. Between the runs, a dynamic broker config turns flushing on or off, also for the
-internal topics. The four take turns in rotating order, and each figure is the median of the rounds.
+internal topics. The four take turns in rotating order, and each figure is the median of the rounds. The first
+table is that of docs/performance.md, and the second has the ratios of README.md.
 """
 
 import argparse
@@ -29,11 +30,16 @@ _CALLERS_ON_1000 = Application("callers-on-1000", "50 waiting clients, 1,000 par
 _RUN_S = 2.5
 _WARM_UP_RUN_S = 10
 _SETTINGS = {"log.segment.delete.delay.ms": "1000"}
+#: For each ratio, whether Blumfeld and Apache Kafka flush.
+_RATIOS = {"Both flush": (True, True), "Neither flushes": (False, False), "The defaults": (True, False)}
+
+#: The rounds of a workload, by the index of the cluster and by whether it flushes.
+Runs = dict[tuple[int, bool], list[Figures]]
 
 
 def set_flushing(cluster: Cluster, *, is_on: bool) -> None:
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap, **clusters.security(cluster)})
-    value = "1" if is_on else str(2**63 - 1)
+    value = "1" if is_on else clusters.NEVER_FLUSH
     entry = ConfigEntry("log.flush.interval.messages", value, incremental_operation=AlterConfigOpType.SET)
     for node in NODES:
         resource = ConfigResource(ResourceType.BROKER, str(node), incremental_configs=[entry])
@@ -57,22 +63,40 @@ def warm_up(cluster: Cluster, workload: Workload, limit_s: float) -> None:
         share = max(each[COMPILING] for each in runs)
 
 
+def rates_of(runs: list[Figures]) -> list[float]:
+    return [each.get("records_s") or each["operations_s"] for each in runs]
+
+
 def cell(runs: list[Figures]) -> str:
-    rates = [each.get("records_s") or each["operations_s"] for each in runs]
+    rates = rates_of(runs)
     share = median(each.get(COMPILING, 0) for each in runs)
     remark = f", {share:.0%} compiling" if share >= COMPILING_MAX else ""
     return f"{rounded(median(rates))} ({rounded(min(rates))} to {rounded(max(rates))}){remark}"
 
 
-def compare(running: list[Cluster], workload: Workload, rounds: int, warm_up_s: float) -> None:
-    """Print a row."""
+def ratios(runs: Runs) -> list[str]:
+    medians = {each: median(rates_of(figures)) for each, figures in runs.items()}
+    return [f"{medians[0, ours] / medians[1, theirs]:.1f}" for ours, theirs in _RATIOS.values()]
+
+
+def compare(running: list[Cluster], workload: Workload, rounds: int, warm_up_s: float) -> Runs:
     for cluster in running:
         warm_up(cluster, workload, warm_up_s)
-    runs: dict[tuple[int, bool], list[Figures]] = {each: [] for each in product(range(len(running)), (True, False))}
+    runs: Runs = {each: [] for each in product(range(len(running)), (True, False))}
     for number in range(rounds):
         for place, is_flushed in in_turn(runs, number):
             runs[place, is_flushed].append(measure(running[place], workload, _RUN_S, is_flushed=is_flushed))
-    print(f"| {workload.about} | {' | '.join(map(cell, runs.values()))} |", flush=True)
+    return runs
+
+
+def print_head(*titles: str) -> None:
+    print()
+    print_row(*titles)
+    print_row(*["---"] * len(titles))
+
+
+def print_row(*cells: str) -> None:
+    print(f"| {' | '.join(cells)} |", flush=True)
 
 
 def slow_syncs(delay_ms: int) -> None:
@@ -92,6 +116,9 @@ def main() -> None:
     parser.add_argument("--tls", action="store_true")
     parser.add_argument("--alone", action="store_true", help="leave out Apache Kafka")
     options = parser.parse_args()
+    if unknown := set(options.pick.split(",")) - workloads.keys():
+        parser.error(f"there is no workload {', '.join(sorted(unknown))}")
+    picked = [workloads[name] for name in options.pick.split(",")]
     # The nodes are stopped only at the end of `with`.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     toolchain.provide(with_kafka=not options.alone, with_librdkafka=False)
@@ -101,11 +128,17 @@ def main() -> None:
         kinds = [BlumfeldServers] if options.alone else [BlumfeldServers, Kafka]
         running = [stack.enter_context(clusters.servers(kind, tls=options.tls, settings=_SETTINGS)) for kind in kinds]
         titles = [f"{each.name}, {way}" for each in running for way in ("flushed", "not flushed")]
-        print(f"| Records or operations a second | {' | '.join(titles)} |\n|{'---|' * (1 + len(titles))}")
+        print_head("Records or operations a second", *titles)
         for cluster in running:
             clusters.wait_in_sync(cluster)
-        for name in options.pick.split(","):
-            compare(running, workloads[name], options.rounds, options.warm_up)
+        measured: dict[str, Runs] = {}
+        for workload in picked:
+            runs = measured[workload.about] = compare(running, workload, options.rounds, options.warm_up)
+            print_row(workload.about, *map(cell, runs.values()))
+    if not options.alone:
+        print_head("Blumfeld's rate, as a multiple of Apache Kafka's", *_RATIOS)
+        for about, runs in measured.items():
+            print_row(about, *ratios(runs))
 
 
 if __name__ == "__main__":

@@ -1,11 +1,11 @@
-"""Renders the published figures into docs/performance.md, its chart, and README.md."""
+"""Renders the published figures into docs/performance.md and its chart."""
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from statistics import median
 
 import plots
-from plan import RANGE_ROUNDS, Published, Table
+from plan import Published, Table
 from results import IN_MEMORY, Results, Row, all_rows, rounded
 
 BEGIN = "<!-- `make -C bench PAGE=1 PICK={}` writes from here -->"
@@ -18,16 +18,9 @@ def update(results: Results, table: Table, root: Path) -> list[Path]:
     if missing := {each.workload for each in table.rows if not _is_whole(each, measured)}:
         raise ValueError(f"results are missing; repeat make -C bench with ADD=1 PICK={','.join(sorted(missing))}")
     rows = {each: measured[each.workload, each.figure] for each in table.rows}
-    summary = {each: row for each, row in rows.items() if each.in_readme or row.is_worse}
     bars = {each.label: row for each, row in rows.items() if row.is_warmed_up}
-    manual, readme = root / "docs" / "performance.md", root / "README.md"
-    texts = {
-        manual: _filled(
-            manual, table, f"{results.releases}; {results.setup}.\n\n{_table(results, rows, all_ranges=True)}"
-        )
-    }
-    if any(each.in_readme for each in rows):
-        texts[readme] = _filled(readme, table, f"{results.releases}:\n\n{_table(results, summary, all_ranges=False)}")
+    manual = root / "docs" / "performance.md"
+    texts = {manual: _filled(manual, table, f"{results.releases}; {results.setup}.\n\n{_table(results, rows)}")}
     if table.chart is not None:
         texts[manual.with_name(table.chart)] = plots.bars(bars)
     for page, text in texts.items():
@@ -37,7 +30,7 @@ def update(results: Results, table: Table, root: Path) -> list[Path]:
 
 def _is_whole(published: Published, measured: Mapping[tuple[str, str], Row]) -> bool:
     row = measured.get((published.workload, published.figure))
-    return row is not None and min(len(row.ours), len(row.theirs)) >= (RANGE_ROUNDS if published.has_range else 1)
+    return row is not None and min(len(row.ours), len(row.theirs)) >= published.rounds_min
 
 
 def _filled(page: Path, table: Table, content: str) -> str:
@@ -49,14 +42,11 @@ def _filled(page: Path, table: Table, content: str) -> str:
     return f"{before}{begin}\n{content}\n{END}{behind}"
 
 
-def _table(results: Results, rows: Mapping[Published, Row], *, all_ranges: bool) -> str:
+def _table(results: Results, rows: Mapping[Published, Row]) -> str:
     """Leave out the columns that have no figure."""
     lines = [("", *results.clusters, f"{results.clusters[0]} is", IN_MEMORY.capitalize())]
     for each, row in rows.items():
-        has_range = all_ranges or each.has_range
-        ours, theirs, in_memory = (
-            _cell(values, each.unit, has_range) for values in (row.ours, row.theirs, row.in_memory)
-        )
+        ours, theirs, in_memory = (_cell(values, each.unit) for values in (row.ours, row.theirs, row.in_memory))
         if row.is_warmed_up and not results.is_warm(row.workload):
             theirs += " (still compiling)"
         verdict = f"**{row.verdict}**" if row.is_worse else row.verdict if each.has_ratio else ""
@@ -67,8 +57,8 @@ def _table(results: Results, rows: Mapping[Published, Row], *, all_ranges: bool)
     return "\n".join(f"| {' | '.join(line)} |" for line in zip(*columns, strict=True))
 
 
-def _cell(values: Sequence[float], unit: str, has_range: bool) -> str:
+def _cell(values: Sequence[float], unit: str) -> str:
     if not values:
         return ""
     cell = f"{rounded(median(values))} {unit}"
-    return f"{cell} ({rounded(min(values))} to {rounded(max(values))})" if has_range and len(values) > 1 else cell
+    return f"{cell} ({rounded(min(values))} to {rounded(max(values))})" if len(values) > 1 else cell

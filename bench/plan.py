@@ -7,8 +7,8 @@ import sustained
 import whole
 from workloads import LATENCIES, ORDINARY, OTHERS, SHARE_GROUPS, START, WITH_TLS, Workload
 
-#: The fewest rounds of a row with `has_range`.
-RANGE_ROUNDS = 9
+#: The rounds of the workload "start", whose pauses differ widely.
+START_ROUNDS = 9
 
 
 class Published(NamedTuple):
@@ -18,11 +18,10 @@ class Published(NamedTuple):
     figure: str
     label: str
     unit: str
-    in_readme: bool = False
     #: False if a ratio would only measure a timeout.
     has_ratio: bool = True
-    #: True if the rounds differ so much that the README shows their range too, and that it needs more of them.
-    has_range: bool = False
+    #: The fewest rounds that may be published.
+    rounds_min: int = 1
 
 
 class Table(NamedTuple):
@@ -41,28 +40,27 @@ class Table(NamedTuple):
 #: Their workloads run first, in this order. Small requests warm up a JVM fastest, because they make the most calls,
 #: and each later load adds little code to those before it.
 _MAIN_ROWS = (
-    Published("start", "first_record_s", "from the start to the first acknowledged record", "s", in_readme=True),
+    Published("start", "first_record_s", "from the start to the first acknowledged record", "s"),
     Published("start", "idle_mb", "memory of an idle node", "MB"),
-    Published("start", "loaded_mb", "memory of a node after 1.5 million records", "MB", in_readme=True),
+    Published("start", "loaded_mb", "memory of a node after 1.5 million records", "MB"),
     Published(
         "start",
         "silence_s",
         "pause of writes after their leader is killed; Kafka mostly waits for its 9 s lease",
         "s",
-        in_readme=True,
         has_ratio=False,
-        has_range=True,
+        rounds_min=START_ROUNDS,
     ),
-    Published("app-50-callers", "records_s", "50 clients that wait for each response", "records/s", in_readme=True),
+    Published("app-50-callers", "records_s", "50 clients that wait for each response", "records/s"),
     Published("app-1-caller", "records_s", "one client that waits for each response", "records/s"),
-    Published("app-200b", "records_s", "writing records of 200 B", "records/s", in_readme=True),
-    Published("app-zstd", "records_s", "writing records of 200 B with zstd", "records/s", in_readme=True),
+    Published("app-200b", "records_s", "writing records of 200 B", "records/s"),
+    Published("app-zstd", "records_s", "writing records of 200 B with zstd", "records/s"),
     Published("app-2kb", "records_s", "writing records of 2 KB", "records/s"),
     Published("large-records", "records_s", "writing records of 64 KB", "records/s"),
     Published("app-100-partitions", "records_s", "writing records of 200 B into 100 partitions", "records/s"),
     Published("acks-1", "records_s", "writing records of 200 B with acks=1", "records/s"),
     Published("java", "mb_s", "writing records of 1 KiB with the Java client", "MB/s"),
-    Published("app-read", "records_s", "reading records of 200 B", "records/s", in_readme=True),
+    Published("app-read", "records_s", "reading records of 200 B", "records/s"),
     Published("cold-read", "cold_mb_s", "reading a log that is not in the page cache", "MB/s"),
     Published("latency-1000", "acknowledged_p50_ms", "latency at 1,000 records/s with librdkafka, p50", "ms"),
     Published("latency-1000", "acknowledged_p99_ms", "latency at 1,000 records/s with librdkafka, p99", "ms"),

@@ -25,7 +25,6 @@ def test_the_main_workloads_run_first_and_the_pages_have_their_marks():
     for table in plan.TABLES:
         assert compare.parse([f"--pick={table.name}"]).picked == list(table.workloads)
         assert pages.BEGIN.format(table.name) in (toolchain.ROOT / "docs/performance.md").read_text()
-    assert pages.BEGIN.format("main") in (toolchain.ROOT / "README.md").read_text()
 
 
 def test_an_interrupted_run_keeps_its_complete_workloads_and_their_failures(monkeypatch):

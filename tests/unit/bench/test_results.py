@@ -61,15 +61,14 @@ def test_a_verdict_knows_the_noise_and_which_direction_is_better(figure, ours, v
 @pytest.fixture
 def root(tmp_path):
     (tmp_path / "docs").mkdir()
-    for page in ("docs/performance.md", "README.md"):
-        (tmp_path / page).write_text(f"before\n{BEGIN}\nold\n{pages.END}\nbehind\n")
+    (tmp_path / "docs/performance.md").write_text(f"before\n{BEGIN}\nold\n{pages.END}\nbehind\n")
     return tmp_path
 
 
-PAUSE = Published("start", "silence_s", "pause", "s", in_readme=True, has_ratio=False, has_range=True)
+PAUSE = Published("start", "silence_s", "pause", "s", has_ratio=False, rounds_min=9)
 
 
-def test_the_manual_gets_all_rows_and_the_readme_also_those_that_are_worse_than_the_noise(root):
+def test_the_manual_gets_all_rows_and_stresses_those_that_are_worse_than_the_noise(root):
     found = measured()
     found.earlier_release = "Ours 0"
     cold = {**WARM, "compiling_share": 0.07}
@@ -85,7 +84,7 @@ def test_the_manual_gets_all_rows_and_the_readme_also_those_that_are_worse_than_
         Published("table", "table_mb", "size", "MB"),
         PAUSE,
     )
-    manual, readme, chart = (each.read_text() for each in pages.update(found, Table("main", published, "a.svg"), root))
+    manual, chart = (each.read_text() for each in pages.update(found, Table("main", published, "a.svg"), root))
     assert manual.splitlines() == [
         "before",
         BEGIN,
@@ -99,12 +98,6 @@ def test_the_manual_gets_all_rows_and_the_readme_also_those_that_are_worse_than_
         "| pause | 0.14 s (0.12 to 0.95) | 9 s (9 to 9) |  |  |",
         pages.END,
         "behind",
-    ]
-    assert readme.splitlines()[4:-2] == [
-        "|  | Ours | Theirs | Ours is |",
-        "| --- | --- | --- | --- |",
-        "| size | 66 MB | 44 MB | **1.5 times worse** |",
-        "| pause | 0.14 s (0.12 to 0.95) | 9 s (9 to 9) |  |",
     ]
     assert re.findall(">([^<]*(?:better|equal|worse))<", chart) == ["5 times better", "about equal", "1.5 times worse"]
 
@@ -131,7 +124,7 @@ def test_a_range_is_not_published_from_a_few_rounds(root):
 def test_no_page_changes_if_a_cluster_lacks_a_published_figure(root):
     with pytest.raises(ValueError, match="ADD=1 PICK=latency-1000"):
         pages.update(measured(), Table("main", (Published("latency-1000", "acknowledged_p50_ms", "p50", "ms"),)), root)
-    assert "old" in (root / "README.md").read_text()
+    assert "old" in (root / "docs/performance.md").read_text()
 
 
 def test_saved_results_are_read_back(tmp_path: Path) -> None:
