@@ -1,8 +1,7 @@
 """Runs a handler for the records of a `Source`: reads, starts the jobs that the scheduler chooses, and reports on them.
 
 The reading task never waits for a handler. Each handler runs in a slot, which is a task that takes jobs until none is
-ready. A task that waits for a handler's sends does not count as a slot. A failure ends the task, because that may be
-marked as cancelled.
+ready. A job whose handler has failed, or has sent records, takes that task with it, and a new one takes its place.
 """
 
 import asyncio
@@ -165,16 +164,17 @@ class Worker:
             except GeneratorExit:
                 raise
             except BaseException as error:
+                # The task may be marked as cancelled, so the next job gets another.
                 await self._conclude(job, sent, error)
                 return
-            if not (sent.sends or self._has_ended):
-                sent.is_open = False
-            elif not await self._conclude(job, sent, None):
+            if sent.sends or self._has_ended:
+                await self._conclude(job, sent, None)
                 return
+            sent.is_open = False
             self._on_succeeded(job)
 
-    async def _conclude(self, job: Job, sent: HandlerSends, error: BaseException | None) -> bool:
-        """Wait for the handler's sends. Return True if the attempt has succeeded, and otherwise act on its outcome."""
+    async def _conclude(self, job: Job, sent: HandlerSends, error: BaseException | None) -> None:
+        """Wait for the handler's sends, and act on the outcome of the attempt."""
         sent.is_open = False
         if sent.sends and not self._has_ended and isinstance(error, Exception | None):
             self._scheduler.on_sending(job)
@@ -188,10 +188,9 @@ class Worker:
         if self._has_ended:
             self._scheduler.finish(job, is_done=False)
         elif error is None:
-            return True
+            self._on_succeeded(job)
         else:
             await self._on_failed(job, error)
-        return False
 
     def _on_succeeded(self, job: Job) -> None:
         self._status.totals.handled_records += len(job.records)
