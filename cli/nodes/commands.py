@@ -3,6 +3,7 @@
 import os
 import sys
 import time
+from collections.abc import Mapping
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -37,6 +38,12 @@ _settings_options = stacked(
         help="Ignore KAFKA_* variables, which otherwise override the file (--set overrides both).",
     ),
 )
+
+
+def _environment(no_environment: bool) -> Mapping[str, str]:
+    from node.runtime.settings import without_settings
+
+    return without_settings(os.environ) if no_environment else os.environ
 
 
 def _config_file(file: Path | None, config_option: Path | None) -> Path | None:
@@ -83,7 +90,7 @@ def serve(
             node = nodes[file.parent.name]
             node.hold_lock()
             wrap_net, log_file = denial_log.net_wrapper(node), node.log_file
-        sys.exit(serve_node(file, assignments, {} if no_environment else os.environ, wrap_net, log_file))
+        sys.exit(serve_node(file, assignments, _environment(no_environment), wrap_net, log_file))
 
 
 @click.command()
@@ -121,7 +128,7 @@ def check(file: Path | None, config_option: Path | None, assignments: tuple[str,
     from node.runtime.serving import read_settings
 
     with reporting_errors("this node cannot start"):
-        settings = read_settings(_config_file(file, config_option), assignments, {} if no_environment else os.environ)
+        settings = read_settings(_config_file(file, config_option), assignments, _environment(no_environment))
         errors, lines = check_settings(settings)
     for line in (*errors, *lines):
         click.echo(line, err=bool(errors))

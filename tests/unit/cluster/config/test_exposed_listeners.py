@@ -1,7 +1,9 @@
 """Outside a container, a node is not open to other machines unless a setting says so."""
 
 import pytest
+from click.testing import CliRunner
 
+from cli.nodes.commands import check
 from cli.nodes.config_check import check_settings
 from node.runtime.settings import read_settings
 
@@ -43,6 +45,12 @@ def test_the_image_allows_it_unless_the_user_does_not():
     settings = EXPOSED["listener PLAINTEXT at 0.0.0.0:9092"]
     assert not errors_of(*settings, BLUMFELD_IMAGE="1")
     assert errors_of(*settings, "blumfeld.allow.unauthenticated=false", BLUMFELD_IMAGE="1")
+
+
+def test_the_image_also_allows_it_with_no_environment():
+    arguments = ["--no-environment", "--set", *EXPOSED["listener PLAINTEXT at 0.0.0.0:9092"]]
+    result = CliRunner().invoke(check, arguments, env={"BLUMFELD_IMAGE": "1", "KAFKA_NODE_ID": "wrong"})
+    assert result.exit_code == 0, result.output
 
 
 def test_loopback_authentication_and_metrics_need_no_setting():
