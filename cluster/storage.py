@@ -23,7 +23,7 @@ RESERVE_FILE: Final = ".blumfeld-reserve"
 DELETED_SEGMENTS: Final = "deleted-segments"
 SEGMENT_SUFFIX: Final = ".segment"
 #: A disk with more free space than this is never nearly full.
-_AMPLE_BYTES: Final = 5 * 2**30
+AMPLE_BYTES: Final = 5 * 2**30
 
 #: Suffix of a file that is still being written. Such a file left by a crash may be removed at any time.
 TEMPORARY_SUFFIX: Final = ".tmp"
@@ -35,7 +35,7 @@ def is_nearly_full(free_bytes: int, size_bytes: int) -> bool:
 
 
 def free_bytes_wanted(size_bytes: int) -> int:
-    return min(size_bytes // 10, _AMPLE_BYTES)
+    return min(size_bytes // 10, AMPLE_BYTES)
 
 
 def free_deleted_segments(disk: Disk) -> bool:

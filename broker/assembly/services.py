@@ -13,7 +13,7 @@ from broker.maintenance.login_notices import LoginNotices
 from broker.maintenance.notices import Notice, descriptor_shortage, find_notices
 from broker.maintenance.repair.loop import LogRepair
 from broker.maintenance.setup_notices import SetupNotices
-from broker.metrics.disk_usage import USED_PERCENT_MAX, filling_disk, largest_unlimited_topics, used_percent
+from broker.metrics.disk_usage import USED_PERCENT_MAX, filling_disk, used_percent
 from broker.metrics.offset_reports import OffsetReports
 from broker.network.listener import Connections
 from broker.replication.isolation import Isolation
@@ -126,13 +126,13 @@ class ServiceParts:
         if process.disk_watchdog.is_hung:
             return []
         try:
-            percent = used_percent(disk.used_bytes(), disk.free_bytes(), replicas.set_aside_bytes())
+            used_bytes, free_bytes = disk.used_bytes(), disk.free_bytes()
         except OSError:
             # The same response reports the failure of the disk.
             return []
-        if percent < USED_PERCENT_MAX:
+        if (percent := used_percent(used_bytes, free_bytes, replicas.set_aside_bytes())) < USED_PERCENT_MAX:
             return []
-        return [filling_disk(process.config.node_id, percent, largest_unlimited_topics(replicas.partitions()))]
+        return [filling_disk(process.config.node_id, percent, free_bytes, [*replicas.partitions()])]
 
     def _warnings(self) -> list[str]:
         return self.replication.witnesses.warnings() + self._setup.for_log(self.replication.link.image)

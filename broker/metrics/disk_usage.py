@@ -4,14 +4,17 @@ Retention is unlimited by default, so the operator has to learn of a filling dis
 """
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable
 from typing import Final
 
 from broker.maintenance.notices import Notice
 from broker.replication.partition import Partition
+from cluster.storage import AMPLE_BYTES
 
 #: The alert BlumfeldDiskAlmostFull has the same threshold.
 USED_PERCENT_MAX: Final = 80
+#: A broker whose logs could grow by this factor, as on a laptop, is far from filling its disk.
+_AMPLE_GROWTH: Final = 100
 _TOPICS_NAMED_MAX: Final = 3
 
 
@@ -32,9 +35,11 @@ def used_percent(used_bytes: int, free_bytes: int, set_aside_bytes: int) -> int:
     return 100 * (used_bytes - set_aside_bytes) // max(used_bytes + free_bytes, 1)
 
 
-def filling_disk(broker_id: int, percent: int, unlimited: Sequence[tuple[str, int]]) -> Notice:
+def filling_disk(broker_id: int, percent: int, free_bytes: int, partitions: Collection[Partition]) -> Notice:
     text = f"the disk of broker {broker_id} is {percent} % full"
-    if not unlimited:
+    if free_bytes > max(AMPLE_BYTES, _AMPLE_GROWTH * sum(each.log.size_bytes for each in partitions)):
+        return Notice(f"{text}, mostly of other files than its logs", "free or add space before the disk is full")
+    if not (unlimited := largest_unlimited_topics(partitions)):
         cure = "enlarge the disk, delete other programs' files there, or lower the retention of the largest topics"
         return Notice(text, cure, is_problem=True)
     listed = ", ".join(f"{topic} ({size / 2**20:,.1f} MiB)" for topic, size in unlimited)
