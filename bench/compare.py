@@ -55,8 +55,6 @@ ROUNDS = 6
 SUSTAINED_S = 60
 #: The duration of a run that warms up Apache Kafka. It is longer than a normal one, to spend less time between runs.
 _WARM_UP_RUN_S = 10
-#: The first workload of a JVM may warm up this many times as long, because it also compiles the code that all share.
-_FIRST_WARM_UP_FACTOR = 4
 _ATTEMPTS = 2
 _SUSTAINED = tuple(workload.name for workload in sustained.WORKLOADS)
 #: With the defaults, retention would not run once in a minute, and each run would wait a minute for removals.
@@ -104,7 +102,7 @@ class Session:
             if EARLIER in self._options.clusters:
                 openers[EARLIER] = partial(servers, clusters.servers_of([self._options.beside]))
             for workload in workloads:
-                limit_s = self._options.warm_up * (_FIRST_WARM_UP_FACTOR if workload is workloads[0] else 1)
+                limit_s = self._options.warm_up * (warm_up.FIRST_FACTOR if workload is workloads[0] else 1)
                 has_third = isinstance(workload, Application) and not (tls or self._options.only)
                 third = {IN_MEMORY: clusters.in_memory} if has_third else {}
                 self._record(workload.name, partial(self._rounds, workload, openers | third, limit_s))

@@ -23,6 +23,7 @@ from clusters import NODES, BlumfeldServers, Cluster, Kafka
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType
 from results import COMPILING, COMPILING_MAX, Figures, rounded
 from turns import in_turn
+from warm_up import FIRST_FACTOR
 from workloads import WITH_TLS, Application, Workload
 
 PICKED = "app-50-callers,app-1-caller,app-200b,app-2kb,app-100-partitions,whole-commits,whole-jobs"
@@ -111,7 +112,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--pick", default=PICKED, help=f"some of: {', '.join(workloads)}")
     parser.add_argument("--rounds", type=int, default=4)
-    parser.add_argument("--warm-up", type=float, default=150, help="the most seconds for each workload")
+    parser.add_argument("--warm-up", type=float, default=150, help="the most seconds for each workload after the first")
     parser.add_argument("--sync-ms", type=int, default=0, help="added to each sync")
     parser.add_argument("--tls", action="store_true")
     parser.add_argument("--alone", action="store_true", help="leave out Apache Kafka")
@@ -133,7 +134,8 @@ def main() -> None:
             clusters.wait_in_sync(cluster)
         measured: dict[str, Runs] = {}
         for workload in picked:
-            runs = measured[workload.about] = compare(running, workload, options.rounds, options.warm_up)
+            warm_up_s = options.warm_up * (1 if measured else FIRST_FACTOR)
+            runs = measured[workload.about] = compare(running, workload, options.rounds, warm_up_s)
             print_row(workload.about, *map(cell, runs.values()))
     if not options.alone:
         print_head("Blumfeld's rate, as a multiple of Apache Kafka's", *_RATIOS)

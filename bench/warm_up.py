@@ -8,6 +8,8 @@ from results import COMPILING, COMPILING_MAX, COST, WARM_UP_S, Figures
 from turns import in_turn
 
 LIMIT_S = 600
+#: The first workload of a JVM may warm up this many times as long, because it also compiles the code that all share.
+FIRST_FACTOR = 4
 #: A run that needs less than this share of the least processor time so far shows that the compiler still gains.
 _FALLING = 0.95
 
