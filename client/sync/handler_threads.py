@@ -8,7 +8,6 @@ import contextvars
 import inspect
 import threading
 from collections.abc import Callable
-from contextlib import nullcontext
 from functools import partial
 from typing import Any, Final
 
@@ -22,8 +21,8 @@ _NOT_BLOCKING: Final = (
     "pass a plain function, or use the asyncio class for an async one"
 )
 
-#: What the handler has raised, or None.
-_Outcome = asyncio.Future[BaseException | None]
+#: It raises what the handler has raised.
+_Outcome = asyncio.Future[None]
 
 
 def run_in_threads(
@@ -45,14 +44,27 @@ def run_in_threads(
             raise failure
 
 
+def _with_steps(function: Callable[[Any], object], steps: Steps) -> Callable[[Any], object]:
+    """A step that is not needed costs no time."""
+    decode, span = steps
+    untraced = function if decode is None else lambda item: function(decode(item))
+    if span is None:
+        return untraced
+
+    def traced(item: Any) -> object:
+        with span(item):
+            return untraced(item)
+
+    return traced
+
+
 class _HandlerThreads:
     """A `Handler` with one thread for each concurrent call. Create and call it on the consumer's loop."""
 
     is_cancellable = False
 
     def __init__(self, function: Callable[[Any], object], steps: Steps) -> None:
-        self._function = function
-        self._decode, self._span = steps
+        self._function = _with_steps(function, steps)
         self._loop = asyncio.get_running_loop()
         #: None ends a thread.
         self._calls: ThreadQueue[tuple[Any, contextvars.Context, _Outcome] | None] = new_queue()
@@ -60,7 +72,7 @@ class _HandlerThreads:
         self._thread_count = 0
         self._busy_count = 0
 
-    async def call(self, item: Any) -> None:
+    def call(self, item: Any) -> _Outcome:
         if self._busy_count == self._thread_count:
             try:
                 threading.Thread(target=self._serve, name=f"blumfeld handler {self._thread_count}", daemon=True).start()
@@ -68,11 +80,10 @@ class _HandlerThreads:
                 raise UnusableHandler(f"no thread for the handler can be started: {cause}; lower concurrency") from None
             self._thread_count += 1
         self._busy_count += 1
-        outcome: _Outcome = self._loop.create_future()
+        outcome: _Outcome = asyncio.Future(loop=self._loop)
         # The context has come from the thread that has called `run`.
         self._calls.put((item, contextvars.copy_context(), outcome))
-        if (error := await outcome) is not None:
-            raise error
+        return outcome
 
     def close(self) -> None:
         for _ in range(self._thread_count):
@@ -80,8 +91,13 @@ class _HandlerThreads:
 
     def _on_outcome(self, ended: tuple[_Outcome, BaseException | None]) -> None:
         self._busy_count -= 1
-        if not ended[0].done():
-            ended[0].set_result(ended[1])
+        outcome, error = ended
+        if outcome.cancelled():
+            return
+        if error is None:
+            outcome.set_result(None)
+        else:
+            outcome.set_exception(error)
 
     def _serve(self) -> None:
         while (call := self._calls.get()) is not None:
@@ -90,8 +106,12 @@ class _HandlerThreads:
 
     def _handle(self, item: Any) -> BaseException | None:
         try:
-            with nullcontext() if self._span is None else self._span(item):
-                result = self._function(item if self._decode is None else self._decode(item))
+            result = self._function(item)
+        except StopIteration as cause:
+            # A future refuses this exception. A coroutine replaces it in the same way.
+            failure = RuntimeError("the handler has raised StopIteration")
+            failure.__cause__ = cause
+            return failure
         except BaseException as error:
             return error
         if result is None or not (

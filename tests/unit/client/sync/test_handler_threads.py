@@ -1,5 +1,6 @@
 """The blocking consumer's `run`, whose handlers run in threads."""
 
+import asyncio
 import contextvars
 import sys
 import threading
@@ -59,6 +60,20 @@ def test_a_handler_that_does_no_work_or_exits_ends_the_run_without_a_dead_letter
         consumer.run(handler, dead_letter_topic="dead")
     assert not committed(fake)
     assert not fake.topics["dead"].logs[0].records()
+
+
+@pytest.mark.parametrize("error", [StopIteration, asyncio.CancelledError])
+def test_an_exception_that_asyncio_uses_itself_is_an_ordinary_failure(fake, error):
+    def handle(record):
+        attempts.append(record.offset)
+        raise error
+
+    add(fake, [b"a"])
+    attempts = []
+    with subscribed(fake) as consumer, pytest.raises(RuntimeError) as raised:
+        consumer.run(handle, retries=1, backoff_ms=0)
+    assert (attempts, type(raised.value.__cause__)) == ([0, 0], error)
+    assert not committed(fake)
 
 
 def test_a_thread_that_outlasts_the_run_is_reported_and_keeps_the_next_run_from_starting(fake, caplog):
