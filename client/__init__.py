@@ -110,7 +110,7 @@ if TYPE_CHECKING:
     from cluster.security.scram import ScramMechanism as ScramMechanism
 
 #: The version of the distribution. The client also reports it to brokers (KIP-511).
-VERSION = "0.14.0"
+VERSION = "0.15.0"
 
 #: Module -> the names that are exported from it.
 _MODULES = {
