@@ -113,7 +113,7 @@ coverage: $(VENV)/development
 	$(BIN)/coverage run -m pytest $(or $(OPTIONS),tests/unit)
 	$(BIN)/coverage report --skip-covered --show-missing
 
-## new clients, groups, topics and users, and killed nodes; fails if a record is lost or a process grows (Linux); MINUTES=n
+## new clients, groups, topics and users, kills and power cuts; fails if a record is lost or a process grows (Linux, root); MINUTES=n
 soak: $(VENV)/development
 	$(BIN)/python -m tests.soak --minutes $(or $(MINUTES),60) $(OPTIONS)
 

@@ -175,5 +175,5 @@ JOBS = (
     Job("mutants", ALL, "make mutants"),
     Job("sanitize", ALL, "tests/sanitize.sh .venv/bin --hypothesis-profile fuzz"),
     Job("fuzz", ALL, "make fuzz MINUTES=20"),
-    Job("soak", ALL, "make soak MINUTES=22"),
+    Job("soak", ALL, "make soak MINUTES=22", packages=("e2fsprogs",), needs_root=True),
 )

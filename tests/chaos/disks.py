@@ -7,10 +7,12 @@ its own recovery.
 import fcntl
 import os
 import struct
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from tests.chaos.machine import NotAllowed, run
+from tests.chaos.machine import CommandFailed, NotAllowed, run
+from tests.e2e.harness import wait_for
 
 _EXT4_IOC_SHUTDOWN: Final = 0x8004587D
 #: Shut down without flushing data or the journal.
@@ -39,18 +41,23 @@ class Disk:
         self.mount()
 
     def mount(self) -> None:
+        # A mount namespace of another test can keep the file system. This mount would then get it as it is.
+        wait_for(lambda: not run("losetup", "--associated", str(self._image)) or None, "end of the last mount", 180)
         run("mount", "-o", "loop,errors=remount-ro", str(self._image), str(self.folder))
         self._is_mounted = True
 
     def unmount(self) -> None:
-        """Unmount the file system, which must not be in use. Idempotent."""
-        if self._is_mounted:
-            run("umount", str(self.folder))
-            self._is_mounted = False
+        """Idempotent. It waits, because a process releases its node's lock a moment before its other files."""
 
-    def is_in_use(self) -> bool:
-        """A mount namespace of another test can keep the file system. The next mount would then get it as it is."""
-        return bool(run("losetup", "--associated", str(self._image)).strip())
+        def attempt() -> bool | None:
+            with suppress(CommandFailed):
+                run("umount", str(self.folder))
+                return True
+            return None
+
+        if self._is_mounted:
+            wait_for(attempt, f"release of {self.folder}")
+            self._is_mounted = False
 
     def cut_power(self) -> None:
         """Discard unsynced data and fail all I/O until the next mount. Raises NotAllowed."""

@@ -8,7 +8,7 @@ import os
 import re
 import shutil
 import time
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
@@ -22,7 +22,7 @@ from cluster.ids import TopicPartition
 from testkit.local.cluster import create
 from testkit.local.free_ports import free_ports
 from tests.chaos.disks import Disk
-from tests.chaos.machine import CommandFailed, NotAllowed
+from tests.chaos.machine import NotAllowed
 from tests.e2e.harness import Cluster, blumfeld, check_logs, wait_for
 
 DEPLOY = Path(__file__).parents[2] / "deploy"
@@ -78,17 +78,6 @@ def lay_out(directory, nodes, settings):
     return Cluster(local)
 
 
-def unmount(disk):
-    """A process releases its node's lock a moment before its other files."""
-
-    def is_unmounted():
-        with suppress(CommandFailed):
-            disk.unmount()
-        return not disk.is_in_use() or None
-
-    wait_for(is_unmounted, "the end of the mount")
-
-
 @contextmanager
 def running(name, directory):
     """Run a set-up with all its nodes on one disk."""
@@ -98,11 +87,11 @@ def running(name, directory):
     with ExitStack() as stack:
         disk.make()
         stack.callback(disk.remove)
-        stack.callback(unmount, disk)
+        stack.callback(disk.unmount)
         cluster = lay_out(disk.folder / "lab", nodes, settings())
         stack.callback(blumfeld, "down", "--dir", str(cluster.local.directory))
         # The set-up's own files were written long before a power cut.
-        unmount(disk)
+        disk.unmount()
         disk.mount()
         cluster.start(*range(1, nodes + 1))
         yield cluster, disk
@@ -178,7 +167,7 @@ def test_records_jobs_and_offsets_outlast_a_power_cut_and_400_days(name, tmp_pat
         for node_id in ids:
             cluster.kill(node_id)
         disk.cut_power()
-        unmount(disk)
+        disk.unmount()
         disk.mount()
 
         (tmp_path / "sitecustomize.py").write_text(LATER)

@@ -143,21 +143,8 @@ def disks(tmp_path):
                 disk.make()
             except CommandFailed:
                 pytest.skip("needs the right to mount loop devices")
-            stack.callback(unmount, disk)
+            stack.callback(disk.unmount)
         yield disks
-
-
-def unmount(disk):
-    def attempt():
-        with suppress(CommandFailed):
-            return disk.unmount() or True
-
-    wait_for(attempt, "release of the disk")
-
-
-def mount_anew(disk):
-    wait_for(lambda: not disk.is_in_use() or None, "end of the dead file system", 180)
-    disk.mount()
 
 
 @pytest.mark.smoke
@@ -202,23 +189,23 @@ def test_a_dead_or_unmounted_disk_stops_only_its_own_roles_until_it_is_back_or_r
     stop(node)
     node = hosts.start(*hosts.command(1, 2, disks="ba"))
     assert write(1)
-    unmount(second)
+    second.unmount()
     wait_for_reason(f"{second.folder} is empty")
     assert not any(second.folder.iterdir())
-    mount_anew(second)
+    second.mount()
     hosts.wait_until_ready(1)
     assert read_all(hosts.bootstrap, "on-1001", 1) == {0: [(0, b"kept")]}
 
     fail(first, 1, "broker")
-    unmount(first)
+    first.unmount()
     wait_for_reason(f"controller is not ready: log.dir={first.folder} is empty")
     assert not any(first.folder.iterdir())
     assert read_all(f"127.0.0.1:{hosts.port + 10}", "on-1001", 1) == {0: [(0, b"kept")]}
-    mount_anew(first)
+    first.mount()
     assert write(1)
 
     stop(node)
-    unmount(second)
+    second.unmount()
     hosts.start(*hosts.command(1, 2, disks="ab"))
     wait_for_reason(f"touch {second.folder}/new-disk")
     (second.folder / "new-disk").touch()
