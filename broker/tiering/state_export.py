@@ -27,8 +27,8 @@ from broker.tiering.store_watch import StoreWatch
 from cluster.bucket import names
 from cluster.bucket.bucket import Bucket
 from cluster.bucket.points import Point, render_point, stored_topics
-from cluster.bucket.state import SavedGroup, render_groups
-from cluster.config.inherited_keys import ALWAYS_SET, FLUSHING, KEPT_EQUAL
+from cluster.bucket.state import FILE_DEFAULTS, SavedGroup, render_groups
+from cluster.config.inherited_keys import ALWAYS_SET, FLUSHING, KEPT_EQUAL, RETENTION
 from cluster.config.keys import TOPIC_KEYS
 from cluster.config.properties import BrokerProperties
 from cluster.errors import KafkaError
@@ -48,8 +48,8 @@ log = logging.getLogger(__name__)
 PERIOD_MS: Final = 60_000
 SCHEMAS_BYTES_MAX: Final = 64 * 2**20
 _READ_BYTES: Final = 256 * 1024
-#: A restored topic keeps these values even if its brokers supplied them.
-_PINNED_KEYS: Final = (*ALWAYS_SET, *KEPT_EQUAL, *FLUSHING)
+#: A restore needs these values even if the brokers have supplied them.
+_INHERITED_KEYS: Final = (*ALWAYS_SET, *KEPT_EQUAL, *FLUSHING)
 
 
 class StateExport:
@@ -152,10 +152,11 @@ class StateExport:
         if (image := self._replicas.image) is self._seen_image:
             return
         sizes = [(len(topic.partitions), len(topic.partitions[0].replicas)) for topic in image.topics.values()]
-        configs = without_node_secrets(image).configs, [self._configs.default_text(image, key) for key in _PINNED_KEYS]
+        defaults = {key: self._configs.default_text(image, key) for key in _INHERITED_KEYS}
+        configs = without_node_secrets(image).configs, defaults
         inputs = (image.topic_ids, sizes, configs, image.acls, image.scram_credentials, image.client_quotas)
         if inputs != self._written.get(names.METADATA):
-            body = await finish(encode_image(self._exported(image)))
+            body = await finish(encode_image(self._exported(image, defaults)))
             await self._check_versions(image)
             await self._announce(names.METADATA, inputs)
             await self._write(names.METADATA, image.offset, body, inputs)
@@ -170,11 +171,17 @@ class StateExport:
             if newest > current.offset and given_up == self._history.given_up:
                 await self._history.report_other()
 
-    def _exported(self, image: MetadataImage) -> MetadataImage:
+    def _exported(self, image: MetadataImage, defaults: dict[str, str]) -> MetadataImage:
         exported = without_node_secrets(image)
-        defaults = {key: self._configs.default_text(image, key) for key in _PINNED_KEYS}
-        pinned = {key: text for key, text in defaults.items() if text != TOPIC_KEYS[key].default}
+        changed = {key: text for key, text in defaults.items() if text != TOPIC_KEYS[key].default}
+        pinned = {key: text for key, text in changed.items() if key not in FLUSHING}
         configs = dict(exported.configs)
+        configs[FILE_DEFAULTS] = {
+            key: text
+            for key, text in defaults.items()
+            if (key in RETENTION or (key in FLUSHING and key in changed))
+            and not image.cluster_value(TOPIC_KEYS[key].broker_key or "")
+        }
         for name in sorted(self._stored_topics(image) | (image.topic_ids.keys() & {SCHEMAS})):
             own = image.topic_config(name)
             # A tiered topic ignores a default of compaction.

@@ -5,7 +5,13 @@ The metadata is a `MetadataSnapshot`, and the schemas are the batches of their t
 
 import json
 from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
+
+from cluster.metadata.records import ResourceType
+
+#: No topic has this name. Its config has the retention and the flushing that topics inherit from the brokers' files or
+#: release, which a restore compares with the new cluster's. Stores before 0.15.0 lack it.
+FILE_DEFAULTS: Final = (ResourceType.TOPIC, "")
 
 
 class SavedOffset(NamedTuple):

@@ -13,8 +13,7 @@ from cluster.bucket.documents import ObjectCorrupt
 from cluster.bucket.manifest import RemoteManifest, RemoteSegment
 from cluster.bucket.pages import Pages, walk
 from cluster.bucket.points import Point, PointLog, key_text, list_points, read_point
-from cluster.bucket.state import SavedGroup, parse_groups
-from cluster.config.inherited_keys import RETENTION
+from cluster.bucket.state import FILE_DEFAULTS, SavedGroup, parse_groups
 from cluster.ids import TopicIdPartition
 from cluster.metadata.image import MetadataImage
 from cluster.metadata.remote_log import COPIES_MARK, ENABLE, UNFINISHED_RESTORE, is_compacted, is_set
@@ -201,8 +200,7 @@ async def read_contents(
         partitions=ranges,
         groups=groups,
         lacks_replays=REPLAY_LEDGER in metadata.topic_ids and (REPLAY_LEDGER not in kept or is_past_point),
-        # The stored topics set each inherited limit themselves.
-        file_defaults=dict.fromkeys(RETENTION, "-1"),
+        file_defaults=metadata.configs.get(FILE_DEFAULTS, {}),
     )
     omitted = metadata.topic_ids.keys() - kept - INTERNAL_TOPICS
     return BucketContents(only_topics(manifest, kept), logs, schemas, omitted, mode, point, copies, moved_back, damage)

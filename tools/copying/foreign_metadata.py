@@ -9,6 +9,7 @@ from typing import Final, TypeVar
 from client.admin.admin import Admin, ConfigEntry, ConfigResource, ConfigSource, ResourceType
 from client.admin.quotas import ClientQuota
 from client.network.metadata import TopicMetadata
+from cluster.config.inherited_keys import configs_to_set
 from cluster.config.keys import TOPIC_KEYS
 from cluster.errors import ErrorCode, KafkaError
 from cluster.ids import ZERO_UUID
@@ -17,11 +18,9 @@ from cluster.metadata.image import ConfigKey, MetadataImage, PartitionImage, Top
 from cluster.metadata.remote_log import ENABLE, is_compacted, is_set
 from cluster.security.quotas import QuotaEntity, QuotaPart
 from tools.copying.errors import BackupError
-from tools.copying.inherited_configs import configs_to_set
 
 T = TypeVar("T")
 
-_DEFAULTS: Final = {name: key.default or "" for name, key in TOPIC_KEYS.items()}
 _TIERED_STORAGE_PREFIXES: Final = ("remote.", "local.retention.")
 #: The other keys would stop the uploads of a copy, or let it delete records that the source still has.
 _TIERING_KEYS: Final = (ENABLE, "local.retention.bytes", "local.retention.ms")
@@ -94,9 +93,7 @@ class ForeignMetadata:
 
     def with_inherited_configs(self, image: MetadataImage) -> MetadataImage:
         """Set on the topics of the last `read` what they need in a cluster with Blumfeld's defaults."""
-        configs = {
-            key: {**configs_to_set(self.inherited[key[1]], _DEFAULTS), **own} for key, own in image.configs.items()
-        }
+        configs = {key: {**configs_to_set(self.inherited[key[1]]), **own} for key, own in image.configs.items()}
         return replace(image, configs=configs)
 
     def _portable(self, entries: Sequence[ConfigEntry]) -> tuple[dict[str, str], dict[str, str]]:

@@ -17,15 +17,13 @@ import yaml
 from client.admin.admin import Admin, ResourceType
 from client.schemas.format import InvalidSchema, compared_versions
 from client.schemas.registry import SchemaRegistry, SchemaRegistryError, SchemaVersion, context_of
-from cluster.config.inherited_keys import ALWAYS_SET, DURABILITY, KEPT_EQUAL
-from cluster.config.keys import TOPIC_KEYS
-from cluster.config.losses import is_less_safe, is_same
+from cluster.config.inherited_keys import configs_to_set
 from cluster.config.values import ConfigError
 from cluster.security.acls import Acl
 from cluster.security.scram import ScramMechanism
 from tools.declared.file import check_subject_name, read_service
 from tools.declared.grant_lines import service_fields
-from tools.declared.state import Configs, Security, list_configured_groups, read_configs, read_security, read_topics
+from tools.declared.state import Security, list_configured_groups, read_configs, read_security, read_topics
 from tools.declared.subjects import TypedSchema, conflicts_of, in_threads, mode_of, parse_stored
 from tools.declared.yaml_nodes import read_yaml
 from tools.names import check_name
@@ -91,20 +89,9 @@ async def _topics(admin: Admin, export: Export) -> dict[str, Any]:
         if len(factors) > 1:
             export.left_out.append(f"the replicas of the topic {name}, whose partitions have different numbers of them")
         replicas = {"replicas": factors.pop()} if len(factors) == 1 else {}
-        fields = _config_fields(dict(sorted({**_inherited(configs), **configs.own}.items())))
+        fields = _config_fields(dict(sorted({**configs_to_set(configs.values), **configs.own}.items())))
         topics[name] = {"partitions": len(found[name].partitions), **replicas, **fields}
     return topics
-
-
-def _inherited(configs: Configs) -> dict[str, str]:
-    """Return the values that a copy must not leave to its own brokers. As in a backup, none makes it less durable."""
-
-    def is_kept(key: str, value: str) -> bool:
-        if key in KEPT_EQUAL:
-            return not is_same(key, value, TOPIC_KEYS[key].default or "")
-        return key in ALWAYS_SET or (key in DURABILITY and is_less_safe(key, TOPIC_KEYS[key].default or "", value))
-
-    return {key: value for key, value in configs.values.items() if is_kept(key, value)}
 
 
 def _declarable(noun: str, names: Collection[str], check: Callable[[str], None], export: Export) -> list[str]:

@@ -3,9 +3,9 @@
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
+from cluster.config.inherited_keys import configs_to_set
 from cluster.config.keys import TOPIC_KEYS
 from cluster.config.losses import is_less_safe
-from tools.copying.inherited_configs import configs_to_set
 
 
 class SourceConfig(NamedTuple):

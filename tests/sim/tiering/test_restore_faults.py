@@ -5,6 +5,7 @@ from functools import cache
 
 import pytest
 
+from client import ConfigResource, NewTopic, ResourceType
 from client.offsets import EARLIEST, OffsetAndMetadata
 from client.producer.producer import Producer
 from cluster.bucket import names
@@ -122,6 +123,33 @@ def test_a_restore_names_the_topics_that_are_no_longer_copied(properties):
         assert any("keeps no snapshots of t " in each for each in (await prepared(lab)).notes) == (not properties)
 
     TieredCluster(properties, seed=3, objects=dict(lost_application())).run(story)
+
+
+NO_FLUSHING = {"log.flush.interval.messages": "9223372036854775807"}
+WEEK = {"log.retention.hours": "168"}
+
+
+@pytest.mark.parametrize(
+    ("former", "present", "key", "value"),
+    [
+        (NO_FLUSHING, {}, "flush.messages", "1"),
+        ({}, WEEK, "retention.ms", "-1"),
+        (WEEK, {}, "retention.ms", "604800000"),
+    ],
+)
+def test_a_restored_topic_keeps_its_inherited_retention_and_never_gets_weaker_flushing(former, present, key, value):
+    async def original(lab):
+        await lab.admin.create_topic(NewTopic(name=T0.topic, partitions=1, configs={"remote.storage.enable": "true"}))
+        await lab.write(range(7))
+        await next_point(lab)
+
+    async def story(lab):
+        await restore(lab)
+        topic = ConfigResource(ResourceType.TOPIC, T0.topic)
+        (entry,) = (await lab.admin.describe_configs([topic], names=(key,)))[topic]
+        assert entry.value == value
+
+    TieredCluster(present, seed=3, objects=dict(lost_after(original, COPYING | former))).run(story)
 
 
 def test_clusters_with_only_copies_can_be_told_apart():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tools.copying.inherited_configs import configs_to_set
+from cluster.config.inherited_keys import configs_to_set
 
 
 @pytest.mark.parametrize(
