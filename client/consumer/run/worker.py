@@ -184,7 +184,8 @@ class Worker:
             except asyncio.CancelledError as cancellation:
                 error = cancellation
             self._scheduler.sending.remove(job)
-            error = error or sent.take_error()
+            if error is None:
+                error = sent.take_error()
         if self._has_ended:
             self._scheduler.finish(job, is_done=False)
         elif error is None:

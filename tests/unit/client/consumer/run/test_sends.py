@@ -74,6 +74,30 @@ def test_a_failed_send_fails_its_handler_unless_that_has_caught_the_error(send, 
     run(scenario)
 
 
+class NoProblems(Exception):
+    """Like an empty collection, it is false."""
+
+    def __len__(self):
+        return 0
+
+
+@pytest.mark.parametrize("error", [LookupError, NoProblems])
+def test_an_acknowledged_send_does_not_hide_the_exception_of_its_handler(error):
+    async def scenario(fake):
+        async def handle(_record):
+            await only_send(producer)
+            raise error
+
+        add(fake, [b"a"]), fake.add_topic("labels")
+        async with Consumer(settings(fake)) as consumer, Producer(bootstrap_servers=fake.bootstrap_servers) as producer:
+            consumer.assign([A])
+            with pytest.raises(error):
+                await consumer.run(handle, retries=0)
+        assert not committed(fake)
+
+    run(scenario)
+
+
 async def run_until_handled(fake, handle):
     fake.add_topic("labels"), fake.script(PRODUCE, DENIED)
     async with Consumer(settings(fake)) as consumer:
