@@ -151,6 +151,15 @@ def test_consuming_with_a_group_resumes_and_commits_the_printed_records(run: Run
     assert len(rest.output.split()) == 1
 
 
+@pytest.mark.parametrize("end", [("-n", "3"), ("-e",)])
+def test_a_group_commits_the_records_after_one_that_may_have_a_schema_id(run: Run, fake: FakeCluster, end) -> None:
+    fake.add_topic("orders", 1)
+    run("produce", "orders", "-H", "h=1", given="a\nb\nc\n")
+    output = run("consume", "orders", "--group", "billing", "--registry", "http://127.0.0.1:1", *end)
+    assert output.exit_code == 0, output.output
+    assert fake.groups.groups["billing"].committed == {A: (3, "")}
+
+
 @pytest.mark.parametrize(
     ("line", "printed"),
     [
