@@ -30,12 +30,28 @@ FILES = """
     e2e/testkit/test_clusters_for_tests e2e/testkit/test_lost_records e2e/testkit/test_request_faults
     interop/test_examples
 """
-#: The manual of a release cannot list the metrics that were added later.
-METRICS_TEST = "tests/e2e/nodes/test_monitoring.py::test_every_metric_is_in_the_manual"
+#: The manual of a release cannot list the metrics and settings that were added later.
+TESTS_OF_LISTS = (
+    "tests/e2e/nodes/test_monitoring.py::test_every_metric_is_in_the_manual",
+    "tests/e2e/manual/test_testing_page.py::test_the_table_of_defaults_has_each_setting_of_a_test_cluster",
+)
 APPLY_TESTS = "tests/e2e/commands/test_apply.py"
 #: The upgrade steps that the release's files need: the words, the file, its text, and the replacement.
-STEPS = []
-#: The release's tests also use private names. For those that have changed: the file, its text, and the replacement.
+STEPS = [
+    (
+        "is unlimited unless it is set",
+        "tests/e2e/storage/test_undo.py",
+        'segment_bytes="4096"',
+        'segment_bytes="4096", retention_ms="604800000"',
+    ),
+    (
+        "It recovers with the next commit",
+        "examples/service/test_service.py",
+        "        health = httpx",
+        '        wait_for(lambda: httpx.get(f"http://{address}/health").is_success)\n        health = httpx',
+    ),
+]
+#: The release's tests also use private names and messages. For each change: the file, its text, and the replacement.
 INTERNALS = [
     ("tests/e2e/copies/mirror_sides.py", "tools.backup.", "tools.copying."),
     ("tests/e2e/copies/mirroring.py", "tools.backup.", "tools.copying."),
@@ -48,15 +64,23 @@ INTERNALS = [
     (APPLY_TESTS, 'AdminCalls, "_send"', 'Cluster, "request"'),
     (APPLY_TESTS, "with Applier(", "with AsyncAdmin("),
     (APPLY_TESTS, "admin.make_plan", "Applier(admin).make_plan"),
+    (APPLY_TESTS, '"has everything" in blumfeld(cluster, "apply new', '"not differ" in blumfeld(cluster, "apply new'),
+    (APPLY_TESTS, '"has everything" in blumfeld(cluster, "apply sou', '"not differ" in blumfeld(cluster, "apply sou'),
+    ("tests/sim/applications/threads.py", "._client._sender", "._client.writer.sender"),
 ]
-#: The release's tests of a behaviour that has changed. Each must fail.
+#: The release's tests of a behaviour that has changed. Each must fail, at least with some parameters.
 CHANGED = {
     "the routes that the console's pages call": [
         "commands/test_console.py::test_a_record_of_a_topic_that_was_created_again_is_not_sent_again",
         "commands/test_replay.py::test_the_console_sends_only_what_its_preview_has_shown",
     ],
     "exit with 1 if a transaction stays open for longer than": [
-        "commands/test_replay.py::test_a_compacted_topic_is_a_table_behind_transactions_and_can_be_emptied"
+        "client/test_client_transactions.py::test_the_command_line_writes_reads_shows_and_aborts_transactions",
+        "commands/test_replay.py::test_a_compacted_topic_is_a_table_behind_transactions_and_can_be_emptied",
+    ],
+    "a subject that has a newer version than the file": [
+        "commands/test_apply.py::test_a_file_that_a_serializer_has_registered_does_not_replace_a_newer_version",
+        "commands/test_apply.py::test_other_imports_do_not_make_an_earlier_version_the_latest",
     ],
     "need [the permissions of a replay]": [
         "security/test_secure_up.py::test_redrive_sends_each_letter_once_while_its_user_gains_the_rights_of_a_replay"
@@ -93,7 +117,7 @@ def run_tests(checkout, scratch, *selection, failing):
     environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
     command = [sys.executable, "-m", "pytest", f"--basetemp={scratch}", "-rfE", *selection]
     done = subprocess.run(command, cwd=checkout, env=environment, capture_output=True, text=True)
-    failed = set(re.findall(r"^(?:FAILED|ERROR) (tests/\S+)", done.stdout, re.MULTILINE))
+    failed = set(re.findall(r"^(?:FAILED|ERROR) (tests/[^\s[]+)", done.stdout, re.MULTILINE))
     assert (done.returncode, failed) == (int(bool(failing)), failing), done.stdout + done.stderr
     assert "skipped" not in done.stdout.splitlines()[-1], done.stdout
 
@@ -115,7 +139,8 @@ def checkout(tmp_path_factory):
 def test_the_tests_of_the_last_release_pass(checkout, tmp_path_factory, file):
     path, changed = f"tests/{file}.py", (f"tests/e2e/{each}" for tests in CHANGED.values() for each in tests)
     failing = {each for each in changed if each.startswith(f"{path}::")}
-    run_tests(checkout, tmp_path_factory.mktemp("run"), path, "--deselect", METRICS_TEST, failing=failing)
+    later_lists = (f"--deselect={each}" for each in TESTS_OF_LISTS)
+    run_tests(checkout, tmp_path_factory.mktemp("run"), path, *later_lists, failing=failing)
 
 
 def test_each_difference_is_announced():

@@ -58,7 +58,7 @@ def read(lab, topic):
 
 def fill(lab, topic):
     """Write 200 committed and 100 aborted records to two of three partitions, and return the committed ones."""
-    lab.create_topic(topic, partitions=3, segment_bytes="4096")
+    lab.create_topic(topic, partitions=3, segment_bytes="4096", retention_ms="604800000")
     settings = {"transactional.id": topic, "compression.type": "lz4", "batch.num.messages": 10}
     producer = Producer({"bootstrap.servers": lab.bootstrap, **settings})
     producer.init_transactions(30)
