@@ -131,18 +131,20 @@ def test_the_command_line_writes_reads_shows_and_aborts_transactions(cluster: Cl
     def run(*arguments: str) -> str:
         return blumfeld(*arguments, "-b", cluster.bootstrap).stdout
 
-    def committed() -> list[str]:
-        return sorted(run("consume", "lines", "--from", "beginning", "-e", "--committed").split())
+    def committed() -> tuple[list[str], int]:
+        done = blumfeld("consume", "lines", "--from", "beginning", "-e", "-b", cluster.bootstrap, check=False)
+        assert ("an open transaction holds back 1 offset" in done.stderr) == bool(done.returncode), done.stderr
+        return sorted(done.stdout.split()), done.returncode
 
     run("produce", "lines", "--file", str(tmp_path / "lines"), "--transactional-id", "piped")
     with Producer(bootstrap_servers=cluster.bootstrap, transactional_id="open") as producer:
         producer.begin()
         producer.send_and_wait("lines", b"4", partition=1)
-        assert committed() == ["1", "2", "3"]
+        assert committed() == (["1", "2", "3"], 1)
         assert run("transaction", "list", "--state", "Ongoing", "--format", "kafka") == "open\n"
         assert "blocks read_committed consumers of lines/1" in run("transaction", "describe", "open")
         assert "open is aborted" in run("transaction", "abort", "open")
         with pytest.raises(FatalError, match="PRODUCER_FENCED"):
             producer.commit()
-    assert committed() == ["1", "2", "3"]
+    assert committed() == (["1", "2", "3"], 0)
     assert run("transaction", "hanging", "--silent-for", "1ms") == ""
