@@ -57,13 +57,18 @@ def blumfeld(*arguments: str, check: bool = True) -> subprocess.CompletedProcess
 
 @contextmanager
 def running_cluster(
-    directory: Path, *, nodes: int = 3, settings: dict[str, str] | None = None, tls: bool = False, port_count: int = 0
+    directory: Path,
+    *options: str,
+    nodes: int = 3,
+    settings: dict[str, str] | None = None,
+    tls: bool = False,
+    port_count: int = 0,
 ) -> Iterator["Cluster"]:
     """Run a cluster in a directory. On exit, stop it and check its logs for tracebacks.
 
-    `port_count` finds free ports for nodes that are added later.
+    `options` are further ones of `up`. `port_count` finds free ports for nodes that are added later.
     """
-    options = [f"--set={key}={value}" for key, value in (settings or {}).items()] + ["--tls"] * tls
+    options += tuple(f"--set={key}={value}" for key, value in (settings or {}).items()) + ("--tls",) * tls
     arguments = [
         "up",
         "-n",

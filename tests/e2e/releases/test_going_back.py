@@ -140,6 +140,11 @@ def last_release(tmp_path_factory):
         yield str(sources)
 
 
+def own_registry_port():
+    """Another test could take one of the default ports while the registry restarts."""
+    return f"--registry-port={free_ports(1)}"
+
+
 @contextmanager
 def one_node(directory, *options):
     """The clusters below one parent directory share a store."""
@@ -253,7 +258,7 @@ def test_every_kind_of_state_survives_the_upgrade_and_the_way_back(tmp_path, mon
     (store := tmp_path / "store").mkdir()
     monkeypatch.setenv("PYTHONPATH", last_release)
     settings = SETTINGS | {"blumfeld.remote.storage.url": store.as_uri()}
-    with running_cluster(tmp_path / "lab", settings=settings) as cluster:
+    with running_cluster(tmp_path / "lab", own_registry_port(), settings=settings) as cluster:
         lab = Lab(cluster, store)
         copies.create_topics_and_rights(lab, random.Random(0))
         copies.reject_a_job(lab)
@@ -280,7 +285,7 @@ def test_every_kind_of_state_survives_the_upgrade_and_the_way_back(tmp_path, mon
 
 
 def test_a_new_cluster_goes_back_node_by_node(tmp_path, monkeypatch, last_release):
-    with running_cluster(tmp_path / "lab", settings=copies.SETTINGS) as cluster:
+    with running_cluster(tmp_path / "lab", own_registry_port(), settings=copies.SETTINGS) as cluster:
         lab = Lab(cluster, tmp_path / "store")
         with load_with_readers(lab) as load:
             monkeypatch.setenv("PYTHONPATH", last_release)
