@@ -82,6 +82,9 @@ CHANGED = {
         "commands/test_apply.py::test_a_file_that_a_serializer_has_registered_does_not_replace_a_newer_version",
         "commands/test_apply.py::test_other_imports_do_not_make_an_earlier_version_the_latest",
     ],
+    "`apply` compares passwords": [
+        "commands/test_apply.py::test_an_export_changes_nothing_in_its_cluster_and_makes_an_empty_cluster_equal"
+    ],
     "need [the permissions of a replay]": [
         "security/test_secure_up.py::test_redrive_sends_each_letter_once_while_its_user_gains_the_rights_of_a_replay"
     ],
