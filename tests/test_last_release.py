@@ -68,7 +68,7 @@ INTERNALS = [
     (APPLY_TESTS, '"has everything" in blumfeld(cluster, "apply sou', '"not differ" in blumfeld(cluster, "apply sou'),
     ("tests/sim/applications/threads.py", "._client._sender", "._client.writer.sender"),
 ]
-#: The release's tests of a behaviour that has changed. Each must fail, at least with some parameters.
+#: The release's tests of a behaviour that has changed. Each must fail.
 CHANGED = {
     "the routes that the console's pages call": [
         "commands/test_console.py::test_a_record_of_a_topic_that_was_created_again_is_not_sent_again",
@@ -79,8 +79,17 @@ CHANGED = {
         "commands/test_replay.py::test_a_compacted_topic_is_a_table_behind_transactions_and_can_be_emptied",
     ],
     "a subject that has a newer version than the file": [
-        "commands/test_apply.py::test_a_file_that_a_serializer_has_registered_does_not_replace_a_newer_version",
-        "commands/test_apply.py::test_other_imports_do_not_make_an_earlier_version_the_latest",
+        f"commands/test_apply.py::test_{name}[{case}]"
+        for name, cases in {
+            "a_file_that_a_serializer_has_registered_does_not_replace_a_newer_version": ("", "N n = 2;"),
+            "other_imports_do_not_make_an_earlier_version_the_latest": (
+                "edited-avro",
+                "edited-protobuf",
+                "renamed-avro",
+                "renamed-protobuf",
+            ),
+        }.items()
+        for case in cases
     ],
     "`apply` compares passwords": [
         "commands/test_apply.py::test_an_export_changes_nothing_in_its_cluster_and_makes_an_empty_cluster_equal"
@@ -120,7 +129,7 @@ def run_tests(checkout, scratch, *selection, failing):
     environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
     command = [sys.executable, "-m", "pytest", f"--basetemp={scratch}", "-rfE", *selection]
     done = subprocess.run(command, cwd=checkout, env=environment, capture_output=True, text=True)
-    failed = set(re.findall(r"^(?:FAILED|ERROR) (tests/[^\s[]+)", done.stdout, re.MULTILINE))
+    failed = set(re.findall(r"^(?:FAILED|ERROR) (tests/[^\s[]+(?:\[.*?\])?)", done.stdout, re.MULTILINE))
     assert (done.returncode, failed) == (int(bool(failing)), failing), done.stdout + done.stderr
     assert "skipped" not in done.stdout.splitlines()[-1], done.stdout
 
