@@ -3,6 +3,7 @@
 import pytest
 
 from tests.e2e.harness import blumfeld, running_cluster, wait_for, write_in_a_transaction
+from tests.unit.broker.unprotected import UNFLUSHED
 
 pytestmark = pytest.mark.release
 
@@ -18,7 +19,7 @@ def test_partitions_wait_only_without_flushing_and_the_advice_of_the_status_ends
     def status_with(words):
         return wait_for(lambda: text if words in (text := run("cluster", "status", check=False)) else None, words, 60)
 
-    settings = {} if flushes else {"log.flush.interval.messages": str(2**63 - 1)}
+    settings = {} if flushes else UNFLUSHED
     with running_cluster(tmp_path, settings=settings) as cluster:
         cluster.create_topic("orders", partitions=3)
         write_in_a_transaction(cluster.bootstrap, "orders", 3)

@@ -16,6 +16,7 @@ from tests.sim.tiering.tiered_cluster import T0, TieredCluster, values
 from tests.sim.tiering.tiered_steps import COMPACTED, COPYING, lost_after, next_point, restore
 from tests.sim.tiering.tiering import newest_point
 from tests.sim.tools.backups import restore_folder
+from tests.unit.broker.unprotected import UNFLUSHED
 from tools.backup.backup import back_up
 from tools.backup.bucket_contents import RestoreMode, find_cluster, read_contents
 from tools.backup.bucket_restore import BucketRestore
@@ -125,14 +126,13 @@ def test_a_restore_names_the_topics_that_are_no_longer_copied(properties):
     TieredCluster(properties, seed=3, objects=dict(lost_application())).run(story)
 
 
-NO_FLUSHING = {"log.flush.interval.messages": "9223372036854775807"}
 WEEK = {"log.retention.hours": "168"}
 
 
 @pytest.mark.parametrize(
     ("former", "present", "key", "value"),
     [
-        (NO_FLUSHING, {}, "flush.messages", "1"),
+        (UNFLUSHED, {}, "flush.messages", "1"),
         ({}, WEEK, "retention.ms", "-1"),
         (WEEK, {}, "retention.ms", "604800000"),
     ],
