@@ -230,6 +230,9 @@ async def recover(world: World, workload: Workload) -> None:
     """Check that the cluster becomes whole now that the faults are over. Raises Violation."""
     healed_s = world.loop.time()
     observer = world.observer
+    # A hiccup can last for 2 s. The disk then counts as slow, which keeps its replicas out of their ISRs for 15 s.
+    for machine in world.machines.values():
+        machine.media["broker"].health.hiccup = 0
 
     def led() -> bool:
         return all(state.leader >= 0 for _, _, state in observer.image.partitions())
