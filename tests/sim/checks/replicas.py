@@ -41,7 +41,7 @@ def journaled_writes(medium: Medium):
 @lru_cache(maxsize=8)
 def _writes_by_path(meta: Inode, journal: Inode, _synced_changes: int):
     by_path: dict[str, list[tuple[int, bytes]]] = {}
-    if (journal_id := parse_meta_properties(bytes(meta.durable)).journal_id) is not None:
+    if meta.durable and (journal_id := parse_meta_properties(bytes(meta.durable)).journal_id) is not None:
         for path, position, data in parse_journal(journal_id, bytes(journal.durable)).writes:
             by_path.setdefault(path, []).append((position, data))
     return by_path
