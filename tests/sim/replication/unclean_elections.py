@@ -165,6 +165,9 @@ class UncleanElections:
         before = before.partitions[0]
         if after.leader_epoch == before.leader_epoch:
             return
+        if before.leader >= 0 and not image.brokers[before.leader].fenced:
+            # A leader that stops or has a full disk hands over in the step in which a follower joins its ISR.
+            return
         logs = {node: self._read(node) for node in after.replicas if not image.brokers[node].fenced}
         ends = {node: (log.epochs[-1][0] if log.epochs else -1, log.end) for node, log in logs.items() if log}
         if after.leader not in ends:

@@ -4,12 +4,17 @@ from dataclasses import replace
 
 from tests.sim.injection.schedule import parse_schedule
 from tests.sim.run import run
-from tests.sim.scenario import draw_with_mirror, draw_without_share_group
+from tests.sim.scenario import draw, draw_with_mirror, draw_without_share_group
 from tests.sim.simulator.disk import SimFile
 
 
 def test_the_ledger_of_a_mirror_survives_power_cuts_like_its_flushed_topic():
     assert run(draw_with_mirror(33399, 15.0)).violation is None
+
+
+def test_a_leader_with_a_full_disk_hands_over_after_an_unclean_election():
+    """A replica with a longer log returns before the handover, and must not be preferred to the one that is in sync."""
+    assert run(draw(20828086, 40.0)).violation is None
 
 
 def test_a_failed_sync_at_startup_loses_only_unacknowledged_data(monkeypatch) -> None:
