@@ -618,6 +618,7 @@ def main() -> None:
                 asyncio.run(measure_cluster(part, cluster, options))
             finally:
                 if options.keep:
+                    Path(options.keep).mkdir(parents=True, exist_ok=True)
                     for node in cluster.nodes:
                         Path(options.keep, f"node-{node.node_id}.log").write_bytes(node.log_file.read_bytes())
 
