@@ -12,7 +12,8 @@ from tests.package.commands import ROOT, run
 BLOCKS = re.findall(r"```\w*\n(.*?)```", (ROOT / "README.md").read_text(), re.DOTALL)
 
 
-def test_the_demo_and_the_three_processes_run_as_printed(tmp_path):
+def test_the_demo_and_the_three_processes_run_as_printed(tmp_path, tmp_path_factory, monkeypatch):
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path_factory.mktemp("state")))
     targets, _docker, processes, _test = BLOCKS
     demo, tests = targets.splitlines()
     assert tests.partition("#")[0].strip() in (ROOT / ".ci" / "run").read_text().splitlines()
