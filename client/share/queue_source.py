@@ -11,7 +11,7 @@ from client.consumer.run.outcomes import Failure, failure_of
 from client.consumer.run.source import LAST_COMMIT_MS, READ_MS
 from client.consumer.run.status import Standing, Standings
 from client.consumer.run.worker import source_of_handler
-from client.errors import closed_error, timed_out
+from client.errors import closed_error
 from client.network.outage import GRACE_MS
 from client.share.queue_scheduler import QueueJob, QueueScheduler
 from client.share.reader import ShareReader
@@ -117,14 +117,15 @@ class QueueSource:
         # Another member may have finished the jobs that do not return.
         return Standing(failed.first_ms, is_waiting=bool(self.scheduler.running) or now_ms - failed.last_ms < GRACE_MS)
 
-    def known_cause(self, partition: TopicPartition | None) -> KafkaError | None:
+    def known_cause(self, partition: TopicPartition | None) -> KafkaError | str | None:
         reader, loop = self._reader, self._fetch_loop
         if partition is None:
             reason, advice = "the group has not assigned all partitions", _COORDINATOR_ADVICE
             if not reader.lacks_partitions and (failed := self.scheduler.failed_attempts) is not None:
-                reason, advice = f"no job succeeds, and the last has failed with {failed.last_cause}", "fix its cause"
-            return reader.group_trouble() or timed_out("", reason, advice)
+                reason = f"no job succeeds, and the last has failed with {failed.last_cause}"
+                advice = self.scheduler.failure_advice
+            return reader.group_trouble() or f"{reason} -> {advice}"
         held = next((each for key, each in loop.held_back.items() if reader.partition_of(key) == partition), None)
         if self.scheduler.oldest_started(partition) is not None and (held is None or held.offset >= 0):
             return None
-        return reader.group_trouble() or loop.fetch_error or (None if held is None else timed_out("", held.reason, ""))
+        return reader.group_trouble() or loop.fetch_error or (None if held is None else held.reason)

@@ -29,6 +29,10 @@ HEADER_OVERHEAD_BYTES: Final = 150
 #: Retries without a limit are at least so far apart, also with a backoff of 0.
 _UNLIMITED_BACKOFF_MS_MIN: Final = 100
 _NUMBER: Final = attrgetter("number")
+_HOLDING_ADVICE: Final = (
+    "no more records are given up until one succeeds: repair the dependency, or if these records are bad, "
+    "let the handler raise BadRecord, or raise dead_letters_in_a_row"
+)
 
 
 class AfterFailure(Enum):
@@ -125,6 +129,11 @@ class Scheduler(ABC):
     def oldest_started(self, partition: TopicPartition) -> Job | None:
         started = (job for job in self.running | self.failing if job.is_in((partition,)))
         return min(started, key=_NUMBER, default=None)
+
+    @property
+    def failure_advice(self) -> str:
+        """What the user can do while the handler keeps failing."""
+        return _HOLDING_ADVICE if self.held else "fix the cause of that exception"
 
     # Outcomes.
 

@@ -63,8 +63,8 @@ class Source(Protocol):
 
     def standings(self) -> Standings: ...
 
-    def known_cause(self, partition: TopicPartition | None) -> KafkaError | None:
-        """Return what may keep a partition from moving, other than a handler."""
+    def known_cause(self, partition: TopicPartition | None) -> KafkaError | str | None:
+        """Return what may keep a partition from moving, other than the handler of its oldest job."""
 
     async def close(self) -> None:
         """Store what is done, and leave the rest to the next reader. It follows every `open`, also a failed one."""

@@ -36,10 +36,6 @@ _EFFECTS: Final = {
     AfterFailure.SPLIT: "will be split",
     AfterFailure.DROP: "will be delivered again",
 }
-_HOLDING_ADVICE: Final = (
-    "no more records are given up until one succeeds: repair the dependency, or if these records are bad, "
-    "let the handler raise BadRecord, or raise dead_letters_in_a_row"
-)
 SLOW_HANDLER_ADVICE: Final = "give the handler's calls a timeout, or raise max.poll.interval.ms"
 
 #: Set in the tasks and threads of handlers.
@@ -304,8 +300,7 @@ class Worker:
         if (job := scheduler.oldest_started(partition)) is None:
             return "records are waiting -> look for an open transaction, a listener that hangs, or busy handlers"
         if job.failures is not None:
-            advice = _HOLDING_ADVICE if scheduler.held else "fix the cause of that exception"
-            return f"the handler has failed for {job.place}: {job.failures.cause} -> {advice}"
+            return f"the handler has failed for {job.place}: {job.failures.cause} -> {scheduler.failure_advice}"
         if job in scheduler.sending:
             return f"the sends for {job.place} are not acknowledged -> look at the producer's trouble"
         return f"the handler is still running for {job.place} -> give its calls a timeout, or raise stall_ms"

@@ -16,6 +16,7 @@ from cluster.wire.messages import groups, metadata, share_fetch, share_groups
 from cluster.wire.messages.consumer_groups import Assignment, TopicPartitions
 from tests.fakes import virtual_loop
 from tests.fakes.clocks import LoopClock
+from tests.sim.simulator.host import SimRng
 
 TOPIC_ID = Uuid(b"t" * 16)
 
@@ -119,8 +120,8 @@ class _Connection:
 class _Link(Cluster):
     """A worker's connections."""
 
-    def __init__(self, config, brokers):
-        super().__init__(config, clock=LoopClock())
+    def __init__(self, config, brokers, rng):
+        super().__init__(config, clock=LoopClock(), rng=rng)
         self._brokers = brokers
         self.in_flight = []
         self.member_id = ""
@@ -170,10 +171,11 @@ class Queue:
         at_risk_count = max(settings.delivery_count_limit - 1, 2) if undoes else 0
         self.brokers = [Broker(number, values, settings, at_risk_count) for number, values in enumerate(partitions)]
         self._links = {}
+        self._rng = SimRng(0)
 
     def worker(self, topic="jobs", value_deserializer=None, **settings):
         settings |= {"bootstrap_servers": "broker:1", "group_id": "workers"}
-        link = _Link(share_consumer_config(settings), self.brokers)
+        link = _Link(share_consumer_config(settings), self.brokers, self._rng)
         consumer = ShareConsumer(settings, cluster=link, value_deserializer=value_deserializer)
         consumer.subscribe(topic)
         self._links[consumer] = link

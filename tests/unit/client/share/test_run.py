@@ -100,16 +100,19 @@ async def test_a_worker_whose_dependency_is_down_takes_few_jobs_and_gives_them_b
         assert (await anext(consumer)).delivery_count == 1
 
 
+@pytest.mark.parametrize("attempt_s", [0, 0.2, 2])
 @in_virtual_time
-async def test_an_unexplained_outage_gives_up_only_ten_jobs():
+async def test_an_unexplained_outage_gives_up_only_ten_jobs(attempt_s):
     async def handle(job):
+        await asyncio.sleep(attempt_s)
         if is_down:
             raise OSError
 
     queue, is_down = Queue(JOBS), True
     async with working(queue, handle) as consumer:
         await asyncio.sleep(40)
-        assert (queue.given_up(), "raise BadRecord" in str(consumer.trouble)) == ([10], True)
+        trouble = str(consumer.trouble)
+        assert (queue.given_up(), "raise BadRecord" in trouble, trouble.count("REQUEST_TIMED_OUT")) == ([10], True, 1)
         is_down = False
         await asyncio.sleep(15)
         health = consumer.health()
