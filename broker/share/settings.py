@@ -44,12 +44,12 @@ class DeliveryDefaults:
         self._properties = properties
         self._group_defaults = GroupDefaults(properties)
         self.lock_duration_ms = bounded_setting(properties, "share.record.lock.duration.ms")
-        self._delivery_count_limit = bounded_setting(properties, "share.delivery.count.limit")
+        self.delivery_count_limit = bounded_setting(properties, "share.delivery.count.limit")
         self._record_locks_max = bounded_setting(properties, "share.partition.max.record.locks")
 
     def at_risk_count(self, image: MetadataImage, group_id: str) -> int:
         """Return the delivery count of a record's last attempt but one. A first delivery is never at risk."""
-        return max(self._delivery_count_limit.of(image, group_id) - 1, 2)
+        return max(self.delivery_count_limit.of(image, group_id) - 1, 2)
 
     def for_group(self, image: MetadataImage, group_id: str) -> DeliverySettings:
         def value(name: str) -> object:
@@ -62,7 +62,7 @@ class DeliveryDefaults:
         is_chosen = copies or group_override(image, group_id, DEAD_LETTER_TOPIC) is not None
         return DeliverySettings(
             lock_duration_ms=self.lock_duration_ms.of(image, group_id),
-            delivery_count_limit=self._delivery_count_limit.of(image, group_id),
+            delivery_count_limit=self.delivery_count_limit.of(image, group_id),
             record_locks_max=self._record_locks_max.of(image, group_id),
             may_renew=bool(value("share.renew.acknowledge.enable")),
             read_committed=value("share.isolation.level") == "read_committed",

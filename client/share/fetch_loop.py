@@ -101,6 +101,8 @@ class ShareFetchLoop:
         self._jobs: list[Job] = []
         self.buffer = RecordBuffer(config.max_poll_records)
         self._postponed = PostponedRecords()
+        #: The group's limit. 0 until a broker tells it.
+        self.delivery_count_limit = 0
         #: The records that a worker keeps for a retry.
         self.retrying_count = 0
         #: When new records have last arrived, or None if one has been accepted since.
@@ -332,7 +334,9 @@ class ShareFetchLoop:
         finally:
             broker.fetch_connection = broker.ending = None
         self._check_session(response.error_code, response.error_message)
-        self.buffer.at_risk_count = response.at_risk_count or self.buffer.at_risk_count
+        if response.at_risk_count:
+            self.buffer.at_risk_count = response.at_risk_count
+            self.delivery_count_limit = response.delivery_count_limit or response.at_risk_count + 1
         failed, self.fetch_error, now_ms = {}, None, self._cluster.clock.now_ms()
         for topic in response.responses:
             for part in topic.partitions:

@@ -120,9 +120,9 @@ class QueueScheduler(RecordScheduler):
         self.has_new_room = True
         first_ms = now_ms if self.failed_attempts is None else self.failed_attempts.first_ms
         self.failed_attempts = None if failure is Failure.BAD_RECORD else FailedAttempts(first_ms, now_ms, cause)
-        at_risk_count, record = self._fetch_loop.buffer.at_risk_count, job.held.record
-        limit = at_risk_count + 1 if at_risk_count else _DELIVERY_LIMIT
+        record, limit = job.held.record, self._fetch_loop.delivery_count_limit or _DELIVERY_LIMIT
         if job.is_gone or (failure is Failure.UNEXPLAINED and record.delivery_count < limit):
+            self._failures_in_a_row += failure is not Failure.BAD_RECORD
             self._count_retry(job)
             release_after_own_failure(record, cause)
             self.finish(job, is_done=False)
@@ -132,7 +132,9 @@ class QueueScheduler(RecordScheduler):
     def _gives_up(self, job: Job, failure: Failure) -> bool:
         """The broker delivers retries together, so only the jobs behind the last success are in a row."""
         is_before_success = job.item.offset < self._succeeded.get(job.partition, -1)
-        return (failure is Failure.UNEXPLAINED and is_before_success) or super()._gives_up(job, failure)
+        if failure is Failure.UNEXPLAINED and is_before_success and not job.has_outlasted_outage:
+            return True
+        return super()._gives_up(job, failure)
 
     def _count_retry(self, job: Job) -> None:
         self._totals.retried_records += job.attempts == job.item.delivery_count == 1

@@ -76,7 +76,7 @@ class QueueSource:
     async def give_up(self, job: Job, error: Exception) -> str:
         is_bad = failure_of(error, job.records) is Failure.BAD_RECORD
         (job.item.reject if is_bad else job.item.release)(error)
-        if is_bad or self._fetch_loop.buffer.at_risk_count:
+        if is_bad or self._fetch_loop.delivery_count_limit:
             self._reader.status.totals.dead_records += 1
             return "is given up"
         return "is given up if that was its last attempt"

@@ -39,6 +39,7 @@ _CLUSTER_SPECIFIC = frozenset(
         "given_up_count",
         "delayed_count",
         "at_risk_count",
+        "delivery_count_limit",
         "held_back",
         "has_uninitialized",
     )

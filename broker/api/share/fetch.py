@@ -178,9 +178,11 @@ class ShareFetchApi:
 
     def _fetch_response(self, session: ShareSession, results: Results, context: RequestContext) -> ShareFetchResponse:
         shares = [each.share for each in session.partitions.values() if each.share is not None]
+        defaults, image = self.services.defaults, self.services.images.image
         return ShareFetchResponse(
             held_back=[held for share in shares if (held := share.held_back()) is not None],
-            at_risk_count=self.services.defaults.at_risk_count(self.services.images.image, session.group_id),
+            at_risk_count=defaults.at_risk_count(image, session.group_id),
+            delivery_count_limit=defaults.delivery_count_limit.of(image, session.group_id),
             acquisition_lock_timeout_ms=self._lock_duration_ms(session),
             node_endpoints=self._add_leader_hints(results, context),
             responses=[

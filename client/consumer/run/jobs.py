@@ -10,7 +10,17 @@ from client.consumer.record_reader import ConsumerRecord
 class Job:
     """A record, from its poll until it is finished or dropped."""
 
-    __slots__ = ("attempts", "failures", "is_revoked", "item", "lane", "number", "partition", "size_bytes")
+    __slots__ = (
+        "attempts",
+        "failures",
+        "is_revoked",
+        "item",
+        "lane",
+        "number",
+        "outage_attempt",
+        "partition",
+        "size_bytes",
+    )
 
     def __init__(self, item: Any, partition: tuple[str, int], number: int, lane: Hashable, size_bytes: int) -> None:
         #: The handler's argument, not deserialized.
@@ -23,6 +33,8 @@ class Job:
         self.size_bytes = size_bytes
         #: The attempts that have started.
         self.attempts = 0
+        #: The latest attempt that has begun during an outage and outlasted it, if any.
+        self.outage_attempt: int | None = None
         #: None until an attempt has failed.
         self.failures: Failures | None = None
         #: Whether the partition was revoked while the job was running.
@@ -38,6 +50,16 @@ class Job:
         first, *others = self.records
         place = f"{first.topic}/{first.partition} at offset {first.offset}"
         return f"the batch of {len(others) + 1} records from {place}" if others else place
+
+    @property
+    def has_outlasted_outage(self) -> bool:
+        """Whether a failure of this attempt may be due to an outage that has ended meanwhile."""
+        return self.outage_attempt == self.attempts
+
+    def on_outage_ended(self) -> None:
+        """Two attempts in a row never outlast an outage, or a slow bad record could be retried forever."""
+        if self.outage_attempt != self.attempts - 1:
+            self.outage_attempt = self.attempts
 
     def check_result(self) -> None:
         """Raise if the attempt has failed, although the handler has returned."""

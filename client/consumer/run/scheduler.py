@@ -6,6 +6,9 @@ subclasses have the queues.
 An exception that does not explain itself may be an outage. So only `dead_letters_in_a_row` such records are given up
 with no success between them, and the others are *held*: they are retried without a limit. The oldest go first, because
 only they let commits advance, and make room for records that may succeed.
+
+An attempt can fail after its outage has ended, for example at a timeout. So a success after more failures than the
+limit has room for gives each running job another attempt, if the running one would be its last.
 """
 
 from abc import ABC, abstractmethod
@@ -67,6 +70,8 @@ class Scheduler(ABC):
         #: The running jobs whose handlers have returned, and which only wait for their sends.
         self.sending: set[Job] = set()
         self.held: set[Job] = set()
+        #: The attempts that have failed since the last success, without those of `BadRecord`.
+        self._failures_in_a_row = 0
         #: Whether a held job may have become one that can be given up.
         self._may_release_held = False
         #: The size of the records that are queued or running.
@@ -144,14 +149,19 @@ class Scheduler(ABC):
     def on_succeeded(self, job: Job) -> bool:
         """Return whether other jobs than the next of its lane may have become ready."""
         self.finish(job, is_done=True)
+        if self._failures_in_a_row:
+            if self.held or self._failures_in_a_row > self._letters_left:
+                for each in self.running:
+                    each.on_outage_ended()
+            self._failures_in_a_row = 0
         if self._totals.dead_letters_in_a_row:
             self._totals.dead_letters_in_a_row, self._may_release_held = 0, bool(self.held)
         if job.failures is not None and job.failures.unexplained > self._retries_max:
-            self._on_outage_ended()
+            self._restart_retries()
             return True
         return self._may_release_held
 
-    def _on_outage_ended(self) -> None:
+    def _restart_retries(self) -> None:
         """A held job has succeeded. An attempt that meets a dependency that is only starting must not be the last."""
         for each in self.failing:
             assert each.failures is not None
@@ -165,6 +175,7 @@ class Scheduler(ABC):
         options, failures = self._options, job.failures or Failures()
         job.failures, failures.cause, self.failing[job] = failures, cause, None
         failures.total += 1
+        self._failures_in_a_row += failure is not Failure.BAD_RECORD
         failures.unexplained += failure is Failure.UNEXPLAINED
         if not job.is_revoked and self._gives_up(job, failure):
             return AfterFailure.GIVE_UP
@@ -188,20 +199,23 @@ class Scheduler(ABC):
         if job not in self._next_dead_letters():
             self.held.add(job)
             return False
-        if job in self.held:
-            # This attempt may have begun before the success that has ended the row, so it is not the last.
-            self._may_release_held = True
+        if job.has_outlasted_outage:
+            self._may_release_held |= job in self.held
             return False
         self._totals.dead_letters_in_a_row += 1
         job.failures.unexplained = 0
         return True
 
+    @property
+    def _letters_left(self) -> int:
+        return (self._letters_max or 0) - self._totals.dead_letters_in_a_row
+
     def _next_dead_letters(self) -> list[Job]:
         """Return the oldest jobs that may still become dead letters, as many as the limit has room for."""
-        room = (self._letters_max or 0) - self._totals.dead_letters_in_a_row
         failed = (job for job in self.failing if job.failures is not None and job.failures.unexplained)
         # A first attempt may still fail, and its record must then not find the limit used up by later ones.
-        return nsmallest(room, chain(failed, (job for job in self.running if job.failures is None)), key=_NUMBER)
+        untried = (job for job in self.running if job.failures is None)
+        return nsmallest(self._letters_left, chain(failed, untried), key=_NUMBER)
 
     def _release_held(self) -> None:
         """Give the held jobs for which the limit has room their last attempt now."""

@@ -96,6 +96,8 @@ class ShareFetchResponse(Response, api=SHARE_FETCH):
     at_risk_count: int16 = field("0+", tag=PRIVATE_TAG)
     #: Blumfeld-specific: the session's partitions whose next records no member can acquire now, or None if unknown.
     held_back: Array[HeldBackPartition] | None = field("0+", nullable="0+", default=None, tag=PRIVATE_TAG + 1)
+    #: Blumfeld-specific: the group's limit. Brokers of 0.14 send 0, and their limit is at most `at_risk_count` + 1.
+    delivery_count_limit: int16 = field("0+", tag=PRIVATE_TAG + 2)
 
 
 class HeldBackPartition(Struct):

@@ -86,6 +86,23 @@ def test_jobs_behind_an_open_transaction_are_trouble_and_short_transactions_are_
     StoryCluster(PROPERTIES).run(story)
 
 
+@pytest.mark.parametrize("limit", ["2", "3"])
+def test_an_outage_gives_up_only_ten_jobs_with_a_low_delivery_limit(limit):
+    async def story(lab):
+        await lab.admin.create_topic(NewTopic(name="jobs", partitions=1))
+        async with lab.client(Producer) as producer:
+            for _ in range(20):
+                await producer.send("jobs", b"good")
+        async with working(lab, handled := [], outage := [OSError]) as worker:
+            await asyncio.sleep(25)
+            assert "raise BadRecord" in str(worker.trouble)
+            outage.clear()
+            await asyncio.sleep(15)
+            assert (len(handled), worker.health().dead_records) == (10, 10)
+
+    StoryCluster(PROPERTIES | {"group.share.delivery.count.limit": limit}).run(story)
+
+
 def test_jobs_behind_unwritten_dead_letters_are_trouble():
     async def story(lab):
         await lab.admin.create_topics([NewTopic(name=name, partitions=1) for name in ("jobs", "dlq.g")])

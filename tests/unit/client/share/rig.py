@@ -37,6 +37,7 @@ class Broker:
         self.values = list(values)
         self.window = DeliveryWindow(settings, 0)
         self.at_risk_count = at_risk_count
+        self.delivery_count_limit = settings.delivery_count_limit if at_risk_count else 0
         #: How long a request takes to arrive, and its response to return.
         self.delay_s = 0.001
         self.requests = []
@@ -61,6 +62,7 @@ class Broker:
                 responses=[topic],
                 acquisition_lock_timeout_ms=30_000,
                 at_risk_count=self.at_risk_count,
+                delivery_count_limit=self.delivery_count_limit,
                 held_back=[] if self.at_risk_count else None,
             )
         else:

@@ -3,6 +3,8 @@
 import asyncio
 from collections import Counter
 from contextlib import asynccontextmanager, suppress
+from itertools import count
+from random import Random
 
 import pytest
 
@@ -117,6 +119,43 @@ async def test_an_unexplained_outage_gives_up_only_ten_jobs(attempt_s):
         await asyncio.sleep(15)
         health = consumer.health()
         assert (health.handled_records, health.dead_records, health.trouble) == (20, 10, None)
+
+
+@pytest.mark.parametrize("seed", range(12))
+@in_virtual_time
+async def test_the_attempts_that_fail_after_an_outage_has_ended_give_up_no_job(seed):
+    async def handle(job):
+        if is_down:
+            await asyncio.sleep(rng.uniform(1, 3))
+            raise TimeoutError
+
+    rng, is_down = Random(seed), True
+    partitions, limit = rng.choice((1, 3)), rng.choice((2, 3, 5))
+    queue = Queue(*[JOBS * 2] * partitions, delivery_count_limit=limit)
+    async with working(queue, handle, concurrency=rng.choice((20, 100))) as consumer:
+        await asyncio.sleep(rng.uniform(2, 30))
+        is_down = False
+        await asyncio.sleep(20)
+        health = consumer.health()
+        assert health.dead_records == sum(queue.given_up()) <= 10
+        assert (health.handled_records + health.dead_records, health.trouble) == (60 * partitions, None)
+
+
+@in_virtual_time
+async def test_a_slow_bad_job_is_given_up_although_outages_end_during_all_its_attempts():
+    async def handle(job):
+        if job.offset == 0:
+            deliveries.append(job.delivery_count)
+            await asyncio.sleep(3)
+            raise KeyError
+        await asyncio.sleep(0.05)
+        if next(calls) % 20:
+            raise RetryLater
+
+    queue, calls, deliveries = Queue(JOBS * 20), count(), []
+    async with working(queue, handle, concurrency=2, backoff_max_ms=100):
+        await asyncio.sleep(60)
+        assert (deliveries, queue.given_up()) == ([1, 2, 3, 4, 5, 5], [1])
 
 
 @in_virtual_time

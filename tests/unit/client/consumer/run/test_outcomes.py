@@ -303,6 +303,28 @@ def test_the_records_that_are_in_flight_when_an_outage_begins_count_although_lat
     run(scenario)
 
 
+@pytest.mark.parametrize("seed", range(12))
+def test_the_attempts_that_fail_after_an_outage_has_ended_make_no_dead_letter(seed):
+    async def scenario(fake):
+        async def time_out(record):
+            if is_down:
+                await asyncio.sleep(rng.uniform(1, 3))
+                raise TimeoutError
+            shop.handled.append(record.value)
+
+        shop, rng, is_down = Shop(fake, "run"), Random(seed), True
+        shop.handle, retries = time_out, rng.choice((0, 1, 5))
+        shop.write(60)
+        async with shop.working(retries=retries):
+            await asyncio.sleep(2 * (retries + 1) + rng.choice((0, 1, 10)))
+            is_down = False
+            shop.write(60)
+            await asyncio.sleep(RECOVERY_S)
+            assert (len(shop.dead) <= 10, shop.is_settled) == (True, True)
+
+    run(scenario)
+
+
 @pytest.mark.parametrize("retries", [0, 5])
 def test_an_outage_on_a_slow_topic_is_trouble_once_records_are_held(in_shop, retries):
     async def scenario(shop):
