@@ -109,8 +109,8 @@ class ShareConsumer(Generic[KeyT, ValueT]):
         A job is rejected if the handler raises `BadRecord`, or if it cannot be deserialized. After `RetryLater`, this
         worker keeps the job and retries it without limit, which uses up no attempt. After any other exception the job
         is released, so the group's settings decide its delay, its attempts and its dead-letter topic. Once
-        `dead_letters_in_a_row` jobs have failed their last attempt behind the last job that has succeeded, further ones
-        are kept and retried until a job succeeds.
+        `dead_letters_in_a_row` jobs have failed their last attempt with no success between them, further ones
+        are kept and retried until a job succeeds. Jobs that first failed while later ones succeeded may not count.
 
         The end of `run` gives back the jobs that are not running, and waits for the others for nine tenths of
         max.poll.interval.ms. Raises the errors of `poll`, which the program must not call meanwhile.

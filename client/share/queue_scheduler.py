@@ -18,6 +18,7 @@ from client.consumer.run.scheduler import RECORD_OVERHEAD_BYTES, AfterFailure
 from client.consumer.run.status import RunTotals
 from client.replay_headers import is_for_other_group
 from client.share.buffer import Buffered
+from client.share.failed_offsets import FailedOffsets
 from client.share.fetch_loop import ShareFetchLoop
 from client.share.record import is_settled, raise_block_error, release_after_own_failure
 
@@ -65,8 +66,7 @@ class QueueScheduler(RecordScheduler):
         self._group_id = group_id
         self._numbers = count()
         self._was_retry = False
-        #: The highest offset of each partition whose job has succeeded.
-        self._succeeded: dict[tuple[str, int], int] = {}
+        self._offsets = FailedOffsets()
         #: The failed attempts since a job has last succeeded or raised `BadRecord`, if any.
         self.failed_attempts: FailedAttempts | None = None
 
@@ -100,6 +100,9 @@ class QueueScheduler(RecordScheduler):
                 held.record.accept()
                 continue
             job = QueueJob(held, next(self._numbers))
+            # A released job's failure counts here, because it may have been another worker's.
+            self._failures_in_a_row += held.record.delivery_count > 1
+            self._offsets.on_taken(job.partition, raw.offset)
             self._reserve(job.partition, job.size_bytes)
             heappush(self._ready, (-1, job))
             return True
@@ -110,19 +113,22 @@ class QueueScheduler(RecordScheduler):
         self.has_new_room = True
 
     def on_succeeded(self, job: Job) -> bool:
-        self.failed_attempts = None
-        if job.item.offset > self._succeeded.get(job.partition, -1):
-            self._succeeded[job.partition] = job.item.offset
+        if (failed := self.failed_attempts) is not None:
+            # Shorter gaps between successes also occur if most jobs are bad.
+            if failed.last_ms - failed.first_ms >= self._options.stall_ms and self._seems_in_outage:
+                self._offsets.on_outage_ended()
+            self.failed_attempts = None
+        self._offsets.on_succeeded(job.partition, job.item.offset)
         return super().on_succeeded(job)
 
     def on_failed(self, job: Job, failure: Failure, cause: str, now_ms: int, chance: float) -> AfterFailure:
         assert isinstance(job, QueueJob)
         self.has_new_room = True
+        self._offsets.on_failed(job.partition, job.item.offset)
         first_ms = now_ms if self.failed_attempts is None else self.failed_attempts.first_ms
         self.failed_attempts = None if failure is Failure.BAD_RECORD else FailedAttempts(first_ms, now_ms, cause)
         record, limit = job.held.record, self._fetch_loop.delivery_count_limit or _DELIVERY_LIMIT
         if job.is_gone or (failure is Failure.UNEXPLAINED and record.delivery_count < limit):
-            self._failures_in_a_row += failure is not Failure.BAD_RECORD
             self._count_retry(job)
             release_after_own_failure(record, cause)
             self.finish(job, is_done=False)
@@ -130,9 +136,8 @@ class QueueScheduler(RecordScheduler):
         return super().on_failed(job, failure, cause, now_ms, chance)
 
     def _gives_up(self, job: Job, failure: Failure) -> bool:
-        """The broker delivers retries together, so only the jobs behind the last success are in a row."""
-        is_before_success = job.item.offset < self._succeeded.get(job.partition, -1)
-        if failure is Failure.UNEXPLAINED and is_before_success and not job.has_outlasted_outage:
+        is_among_successes = self._offsets.has_failed_among_successes(job.partition, job.item.offset)
+        if failure is Failure.UNEXPLAINED and is_among_successes and not job.has_outlasted_outage:
             return True
         return super()._gives_up(job, failure)
 

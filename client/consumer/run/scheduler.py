@@ -150,7 +150,7 @@ class Scheduler(ABC):
         """Return whether other jobs than the next of its lane may have become ready."""
         self.finish(job, is_done=True)
         if self._failures_in_a_row:
-            if self.held or self._failures_in_a_row > self._letters_left:
+            if self._seems_in_outage:
                 for each in self.running:
                     each.on_outage_ended()
             self._failures_in_a_row = 0
@@ -160,6 +160,10 @@ class Scheduler(ABC):
             self._restart_retries()
             return True
         return self._may_release_held
+
+    @property
+    def _seems_in_outage(self) -> bool:
+        return bool(self.held) or self._failures_in_a_row > self._letters_left
 
     def _restart_retries(self) -> None:
         """A held job has succeeded. An attempt that meets a dependency that is only starting must not be the last."""

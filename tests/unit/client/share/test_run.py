@@ -121,24 +121,102 @@ async def test_an_unexplained_outage_gives_up_only_ten_jobs(attempt_s):
         assert (health.handled_records, health.dead_records, health.trouble) == (20, 10, None)
 
 
+class Database:
+    """While it is down, a call fails only at its timeout."""
+
+    def __init__(self, seed):
+        self.rng, self.is_down, self.stored_count = Random(seed), True, 0
+
+    async def store(self, _job):
+        if self.is_down:
+            await asyncio.sleep(self.rng.uniform(1, 3))
+            raise TimeoutError
+        self.stored_count += 1
+
+
 @pytest.mark.parametrize("seed", range(12))
 @in_virtual_time
 async def test_the_attempts_that_fail_after_an_outage_has_ended_give_up_no_job(seed):
-    async def handle(job):
-        if is_down:
-            await asyncio.sleep(rng.uniform(1, 3))
-            raise TimeoutError
-
-    rng, is_down = Random(seed), True
+    rng = (database := Database(seed)).rng
     partitions, limit = rng.choice((1, 3)), rng.choice((2, 3, 5))
     queue = Queue(*[JOBS * 2] * partitions, delivery_count_limit=limit)
-    async with working(queue, handle, concurrency=rng.choice((20, 100))) as consumer:
+    async with working(queue, database.store, concurrency=rng.choice((20, 100))) as consumer:
         await asyncio.sleep(rng.uniform(2, 30))
-        is_down = False
+        database.is_down = False
         await asyncio.sleep(20)
-        health = consumer.health()
-        assert health.dead_records == sum(queue.given_up()) <= 10
-        assert (health.handled_records + health.dead_records, health.trouble) == (60 * partitions, None)
+        assert consumer.health().dead_records == sum(queue.given_up()) <= 10
+        assert (database.stored_count + sum(queue.given_up()), consumer.trouble) == (60 * partitions, None)
+
+
+@pytest.mark.parametrize("seed", range(3))
+@in_virtual_time
+async def test_a_worker_that_starts_just_before_an_outage_ends_gives_up_no_job_of_its_predecessor(seed):
+    queue, database = Queue(JOBS * 2), Database(seed)
+    async with working(queue, database.store):
+        await asyncio.sleep(30)
+    async with working(queue, database.store):
+        await asyncio.sleep(0.5)
+        database.is_down = False
+        queue.brokers[0].values += JOBS
+        await asyncio.sleep(20)
+    assert (queue.given_up(), database.stored_count) == ([10], 80)
+
+
+@in_virtual_time
+async def test_one_success_during_a_long_outage_costs_only_ten_more_jobs():
+    async def handle(job):
+        if job.value != b"cached":
+            await database.store(job)
+
+    queue, database = Queue(JOBS * 2), Database(0)
+    async with working(queue, handle):
+        await asyncio.sleep(40)
+        queue.brokers[0].values.append(b"cached")
+        await asyncio.sleep(30)
+        assert queue.given_up() == [20]
+
+
+@pytest.mark.parametrize("seed", range(3))
+@in_virtual_time
+async def test_the_jobs_that_are_running_when_an_outage_begins_count_although_later_ones_have_overtaken_them(seed):
+    async def handle(_job):
+        await asyncio.sleep(rng.random())
+        if consumer.health().handled_records >= 20:
+            raise OSError
+
+    queue, rng = Queue(JOBS * 3), Random(seed)
+    async with working(queue, handle) as consumer:
+        await asyncio.sleep(30)
+        assert queue.given_up() == [10]
+
+
+@in_virtual_time
+async def test_a_success_that_is_in_flight_when_an_outage_begins_exempts_no_job_from_the_limit():
+    async def handle(job):
+        await asyncio.sleep(0.01 if job.offset else 0.5)
+        if job.offset:
+            raise OSError
+
+    queue = Queue(JOBS * 10)
+    async with working(queue, handle, concurrency=50):
+        await asyncio.sleep(30)
+        assert 10 <= sum(queue.given_up()) <= 20
+
+
+@in_virtual_time
+async def test_good_jobs_do_not_fall_behind_in_a_steady_flow_of_mostly_bad_ones():
+    async def handle(job):
+        if job.offset % 15:
+            await asyncio.sleep(0.5)
+            raise LookupError
+        delays_s.append(asyncio.get_running_loop().time() - float(job.value))
+
+    queue, delays_s = Queue([]), []
+    async with working(queue, handle, concurrency=8):
+        for _ in range(150):
+            queue.brokers[0].values.append(b"%f" % asyncio.get_running_loop().time())
+            await asyncio.sleep(0.5)
+    assert (len(delays_s), max(delays_s) < 2) == (10, True)
 
 
 @in_virtual_time
@@ -158,11 +236,13 @@ async def test_a_slow_bad_job_is_given_up_although_outages_end_during_all_its_at
         assert (deliveries, queue.given_up()) == ([1, 2, 3, 4, 5, 5], [1])
 
 
+@pytest.mark.parametrize("good_s", [0, 0.05])
 @in_virtual_time
-async def test_the_bad_jobs_of_a_backlog_are_all_given_up_and_delay_no_other():
+async def test_the_bad_jobs_of_a_backlog_are_all_given_up_and_delay_no_other(good_s):
     async def handle(job):
         if job.offset % 5 == 0:
             raise LookupError
+        await asyncio.sleep(good_s)
 
     queue = Queue([b""] * 200)
     async with working(queue, handle) as consumer:
